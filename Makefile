@@ -485,6 +485,11 @@ bench-sweep: $(VENV)/.bench-stamp ## measure zetcd and etcd on slow and stalled 
 	@$(PREFER_COMPILED)
 	$(COMPILED) exec $(BIN)/python -m bench sweep $(SWEEP)
 
+.PHONY: bench-production
+bench-production: $(VENV)/.bench-stamp ## compare with etcd on busy cores, long lists and, as root, suddenly slow disks; takes ten minutes (PARTS="one lists" ROUNDS=1)
+	@$(PREFER_COMPILED)
+	$(COMPILED) exec $(BIN)/python -m bench production $(PARTS) $(if $(ROUNDS),--rounds $(ROUNDS))
+
 .PHONY: bench-apiserver
 bench-apiserver: $(VENV)/.bench-stamp ## measure a real kube-apiserver on zetcd and on etcd (APISERVER=its path; otherwise micromamba installs it)
 	@$(NEED_APISERVER)

@@ -30,6 +30,8 @@ Other programs
 
 Files
     scenarios, sweep     other `__main__` commands: background workloads and a range of disk speeds
+    production           a busy host, an idle member, long lists and disks that suddenly become slow
+    tls, builds          certificates for mutual TLS, and earlier releases to compare with
     summary, histogram   medians across rounds, and percentiles
     memory               a member's memory usage, including files on a tmpfs
     floor                the baseline cost of socket and disk I/O for a single caller
@@ -47,7 +49,7 @@ Worked example
     and ``python -m bench sweep`` measures the impact of slow disks.
 
 Limits
-    The benchmarks run on one machine, over loopback, and the members use neither TLS nor authentication. The native
+    The benchmarks run on one machine, over loopback, without user accounts or disk encryption. The native
     driver supports only puts, gets and ranges. An etcd member is a single process, so its CPU time is not broken
     down by component.
 """

@@ -7,7 +7,7 @@ import sys
 from collections.abc import Callable
 from pathlib import Path
 
-from bench import experiments
+from bench import experiments, tls
 from bench.curve import SETUPS, run_curve
 from bench.guard import ROOT, RUNS_DIR, Refused, clean, interruptible, only_one
 from bench.report import write_report
@@ -42,6 +42,7 @@ def _options(arguments: argparse.Namespace) -> Options:
         minutes_max=arguments.minutes,
         systems=tuple(arguments.systems.split(",")),
         repeats=getattr(arguments, "repeats", 0),
+        is_tls=arguments.is_tls,
         say=lambda line: print(line, flush=True),
     )
 
@@ -194,6 +195,7 @@ def _common(each: argparse.ArgumentParser, *, rounds: int, seconds: float, minut
         "--minutes", type=float, default=minutes, help="nothing new is begun later; 0: no limit"
     )
     each.add_argument("--systems", default=f"{ETCD},{ZETCD},{NATIVE}", help="by comma")
+    tls.add_argument(each)
     each.add_argument("--base-port", type=int, default=25_000)
     each.add_argument(
         "--dir",

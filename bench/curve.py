@@ -112,13 +112,18 @@ def is_overloaded(points: Sequence[CurvePoint]) -> bool:
 
 
 def _idle(cluster: Cluster, blank: CurvePoint) -> CurvePoint:
+    return blank._replace(kind=IDLE, cores=idle_cores(cluster, _IDLE_SECONDS))
+
+
+def idle_cores(cluster: Cluster, seconds: float) -> float:
+    """Return how many cores the members of a newly started cluster use without clients."""
     account = Account(member.pid for member in cluster.members)
     # Let startup work finish so that it is not counted as idle CPU usage.
     time.sleep(2.0)
     account.start()
-    time.sleep(_IDLE_SECONDS)
+    time.sleep(seconds)
     usage = account.stop()
-    return blank._replace(kind=IDLE, cores=sum(usage.cpu_seconds.values()) / usage.wall_seconds)
+    return sum(usage.cpu_seconds.values()) / usage.wall_seconds
 
 
 def _spec(cluster: Cluster, kind: str, rate: int, options: Options) -> Spec:

@@ -2,11 +2,13 @@
 
 from __future__ import annotations
 
+import os
 import subprocess
 import sys
 
 import msgspec
 
+from bench import tls
 from bench.guard import ROOT
 from bench.peers.build import build_program
 from bench.results import Report, Spec
@@ -37,6 +39,11 @@ class MemberView(msgspec.Struct, frozen=True):
     db_bytes: int = 0
 
 
+def environment_for(endpoint: str) -> dict[str, str]:
+    """Return the environment in which the Go client can reach the cluster of an endpoint."""
+    return os.environ | tls.client_files(endpoint, "LOADGEN_CACERT", "LOADGEN_CERT", "LOADGEN_KEY")
+
+
 def run_go(spec: Spec, seconds_max: float = 0.0) -> Report:
     """Run the load generator for the etcd API."""
     return _run([str(build_program("loadgen")), "run"], spec, seconds_max)
@@ -62,6 +69,7 @@ def _run(command: list[str], spec: Spec, seconds_max: float) -> Report:
             capture_output=True,
             timeout=limit,
             cwd=ROOT,
+            env=environment_for(spec["endpoints"][0]),
             check=False,
         )
     except subprocess.TimeoutExpired:
@@ -73,10 +81,12 @@ def _run(command: list[str], spec: Spec, seconds_max: float) -> Report:
 
 
 def _say(*arguments: str) -> bytes:
+    """Run a command of the Go client whose last argument is an endpoint."""
     done = subprocess.run(
         [str(build_program("loadgen")), *arguments],
         capture_output=True,
         timeout=_COMMAND_SECONDS_MAX,
+        env=environment_for(arguments[-1]),
         check=False,
     )
     if done.returncode:

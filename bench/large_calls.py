@@ -10,11 +10,13 @@ import time
 from collections import deque
 from collections.abc import Callable, Iterator
 from functools import partial
+from pathlib import Path
 from typing import Final, NamedTuple, Self
 
 import grpc
 from google.protobuf.message import Message
 
+from bench import tls
 from bench.systems.lone_member import TXN_OPS_MAX
 from zetcd.gateway.etcd.proto import rpc_pb2 as pb
 
@@ -32,7 +34,14 @@ class Api:
 
     def __init__(self, address: str) -> None:
         options = [("grpc.max_receive_message_length", -1), ("grpc.use_local_subchannel_pool", 1)]
-        self.channel = grpc.insecure_channel(address, [*options, ("grpc.enable_http_proxy", 0)])
+        options.append(("grpc.enable_http_proxy", 0))
+        files = tls.client_files(address, "root_certificates", "certificate_chain", "private_key")
+        if files:
+            contents = {name: Path(file).read_bytes() for name, file in files.items()}
+            credentials = grpc.ssl_channel_credentials(**contents)
+            self.channel = grpc.secure_channel(tls.address_of(address), credentials, options)
+        else:
+            self.channel = grpc.insecure_channel(address, options)
 
     def __enter__(self) -> Self:
         return self

@@ -22,6 +22,7 @@ from bench.histogram import Buckets, Histogram
 from bench.load import LoadSocket
 from bench.results import Report
 from bench.schedule import OpenLoop
+from zetcd.common.keys.curve import read_pair
 from zetcd.messages.client import (
     HEADER_BYTES,
     ErrorBody,
@@ -56,6 +57,8 @@ class NativeSpec(msgspec.Struct, frozen=True):
     limit: int = 0
     serializable: bool = False
     read_share: float = 0.0
+    #: The key pair of both the members and this client, if connections are encrypted.
+    key_file: str = ""
 
 
 #: A function that returns a histogram name and a request body. The name is empty if the request has no separate
@@ -231,6 +234,11 @@ def run(spec: NativeSpec) -> Report:
     """Run the workload described by a spec, with the clients sharing one socket per member."""
     context = zmq.Context()
     try:
+        if spec.key_file:
+            pair = read_pair(spec.key_file)
+            context.setsockopt(zmq.CURVE_SERVERKEY, pair.public)
+            context.setsockopt(zmq.CURVE_PUBLICKEY, pair.public)
+            context.setsockopt(zmq.CURVE_SECRETKEY, pair.secret)
         endpoints = spec.endpoints[: max(1, spec.clients)]
         return _Run(spec, [LoadSocket(context, endpoint) for endpoint in endpoints]).run()
     finally:

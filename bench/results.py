@@ -214,6 +214,8 @@ class Session(msgspec.Struct):
     scenarios: list[ScenarioRun] = []
     #: Notes about anything that did not go as planned.
     notes: list[str] = []
+    #: Whether clients and peers used mutual TLS.
+    is_tls: bool = False
 
 
 def to_json(session: Session) -> bytes:

@@ -5,9 +5,9 @@ from __future__ import annotations
 import shlex
 import sys
 import time
-from collections.abc import Callable, Iterator, Sequence
+from collections.abc import Callable, Iterator, Mapping, Sequence
 from contextlib import contextmanager
-from dataclasses import dataclass, field
+from dataclasses import dataclass, field, replace
 from datetime import UTC, datetime
 from functools import partial
 from itertools import groupby
@@ -15,6 +15,7 @@ from pathlib import Path
 
 import msgspec
 
+from bench import builds, tls
 from bench.accounting import Account
 from bench.drivers import DriverFailed, load_keys, run_go, run_native
 from bench.guard import ROOT, RUNS_DIR, Directory
@@ -52,6 +53,10 @@ class Options:
     #: Maximum number of noisy rounds to rerun.
     repeats: int = 0
     meter: NoiseMeter = field(default_factory=NoiseMeter)
+    #: Whether clients and peers use mutual TLS, and native clients use CURVE.
+    is_tls: bool = True
+    #: The directory of each other build of zetcd, keyed by system name.
+    builds: Mapping[str, Path] = field(default_factory=dict)
 
     def is_late(self) -> bool:
         """Return whether the session has exceeded its time limit."""
@@ -62,6 +67,7 @@ def new_session(options: Options) -> Session:
     """Build the Go programs, and return an empty session that records the machine and software versions."""
     command = shlex.join(["python", "-m", "bench", *sys.argv[1:]])
     session = Session(datetime.now(UTC).isoformat(timespec="seconds"), command)
+    session.is_tls = options.is_tls
     for program, needed_by in (("loadgen", (ETCD, ZETCD)), ("etcd", (ETCD,))):
         try:
             build_program(program)
@@ -76,10 +82,17 @@ def new_session(options: Options) -> Session:
 
 def start_cluster(system: str, options: Options, members: int = MEMBERS) -> Cluster:
     """Return a new cluster, which starts when it is entered as a context manager."""
-    directory = Directory(system, options.runs_dir)
+    directory = Directory(ETCD if system == ETCD else ZETCD, options.runs_dir)
+    port, is_tls = options.base_port, options.is_tls
     if system == ETCD:
-        return etcd_cluster(build_program("etcd"), directory, options.base_port, members=members)
-    return zetcd_cluster(directory, options.base_port, members)
+        return etcd_cluster(build_program("etcd"), directory, port, members=members, is_tls=is_tls)
+    cluster = zetcd_cluster(directory, port, members, is_tls=is_tls)
+    if system not in options.builds:
+        return cluster
+    # Another build is queried only through the etcd API, because its supervisor's messages may differ.
+    prefix = builds.prefix(options.builds[system])
+    plans = [replace(each.plan, command=(*prefix, *each.plan.command)) for each in cluster.members]
+    return Cluster(system, plans, directory)
 
 
 @contextmanager
@@ -193,6 +206,8 @@ def measure(
     )
     if not is_native:
         spec["is_loaded"] = True
+    elif tls.is_secure(cluster.endpoints[0]):
+        spec["key_file"] = tls.native_keys().key_file
     leader = cluster.leader()
     account = Account(member.pid for member in cluster.members)
     before = cluster.counts() if isinstance(cluster, ZetcdCluster) else {}

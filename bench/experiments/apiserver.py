@@ -29,11 +29,12 @@ import psutil
 from rich.console import Console
 from rich.table import Table
 
-from bench.guard import Directory, interruptible, only_one
-from bench.peers.build import build_program
+from bench import tls
+from bench.guard import interruptible, only_one
 from bench.report.manual import for_both, markdown
 from bench.report.publishing import save_table
-from bench.systems import Cluster, etcd_cluster, zetcd_cluster
+from bench.session import ETCD, ZETCD, Options, order_of, start_cluster
+from bench.systems import Cluster
 from bench.systems.apiserver import Apiserver
 
 _PODS: Final = "/api/v1/namespaces/default/pods"
@@ -148,7 +149,9 @@ def show(rounds: list[dict[str, dict[str, Cost]]], options: argparse.Namespace) 
         rows.append((task, *(f"{each:.2f}" for each in medians)))
         table.add_row(*rows[-1])
     Console(width=max(100, Console().width), markup=False).print(table)
-    save_table("apiserver", "python -m bench apiserver", markdown(columns, rows))
+    save_table(
+        "apiserver", "python -m bench apiserver", markdown(columns, rows), is_tls=options.is_tls
+    )
 
 
 def arguments() -> argparse.Namespace:
@@ -161,6 +164,7 @@ def arguments() -> argparse.Namespace:
     parser.add_argument("--clients", type=int, default=20)
     parser.add_argument("--rounds", type=int, default=3)
     parser.add_argument("--base-port", type=int, default=24_800)
+    tls.add_argument(parser)
     options = parser.parse_args()
     found = shutil.which(options.program)
     if found is None:
@@ -171,16 +175,13 @@ def arguments() -> argparse.Namespace:
 
 def main() -> None:
     """Run the benchmark and print a table of results."""
-    options, etcd = arguments(), build_program("etcd")
-    makers: dict[str, Callable[[], Cluster]] = {
-        "etcd": lambda: etcd_cluster(etcd, Directory("etcd"), options.base_port),
-        "zetcd": lambda: zetcd_cluster(Directory("zetcd"), options.base_port),
-    }
+    options = arguments()
+    settings = Options(base_port=options.base_port, is_tls=options.is_tls)
     rounds: list[dict[str, dict[str, Cost]]] = []
     with only_one(), interruptible():
         for number in range(options.rounds):
             rounds.append({})
-            for system in sorted(makers, reverse=number % 2 == 1):
+            for system in order_of((ETCD, ZETCD), number):
                 print(f"round {number + 1} of {options.rounds}: {system}", file=sys.stderr)
-                rounds[-1][system] = measure(makers[system](), options)
+                rounds[-1][system] = measure(start_cluster(system, settings), options)
     show(rounds, options)

@@ -20,9 +20,10 @@ from typing import Final
 from rich.console import Console
 from rich.table import Table
 
+from bench import tls
 from bench.guard import Refused, interruptible, only_one
 from bench.report.manual import markdown
-from bench.report.publishing import save_table
+from bench.report.publishing import directory_of, save_blocks
 from bench.report.tables import NOTHING
 from bench.session import ETCD, ZETCD, Options, start_cluster
 from bench.sweep.rig import mount
@@ -66,7 +67,7 @@ def _say(text: str) -> None:
 
 def _start(system: str, port: int, options: argparse.Namespace, stack: ExitStack) -> Run:
     _say(f"{system}: starting one member and a control plane")
-    cluster = start_cluster(system, Options(base_port=port), members=1)
+    cluster = start_cluster(system, Options(base_port=port, is_tls=options.is_tls), members=1)
     stack.callback(cluster.directory.remove)
     device = mount(cluster.members[0], options.file_system, options.seconds, stack)
     stack.enter_context(cluster)
@@ -115,7 +116,24 @@ def _show(runs: list[Run], options: argparse.Namespace) -> None:
     for row in rows:
         table.add_row(*row)
     Console(width=max(100, Console().width), markup=False).print(table)
-    save_table("control-plane", "python -m bench control_plane", markdown(columns, rows))
+    blocks = {
+        "control-plane": markdown(columns, rows),
+        "headline/control-plane": result_in_words(runs, options.seconds),
+    }
+    program = "python -m bench control_plane"
+    save_blocks(directory_of("control-plane"), program, blocks, is_tls=options.is_tls)
+
+
+def result_in_words(runs: list[Run], seconds: float) -> str:
+    """Say between which delays each system's limit lies, because only some delays are tried."""
+    sentences = []
+    for run in reversed([each for each in runs if each.results]):
+        passed = [f"stays up at {run.largest_delay:,} ms"] if run.largest_delay else []
+        failed = [] if run.is_up else [f"fails at {max(run.results):,} ms"]
+        untried = ", the longest delay tried" if run.is_up else ""
+        sentences.append(f"With {run.system}, it {' and '.join(passed + failed)}{untried}.")
+    first = f"Under a Kubernetes control plane, the delay of each disk request rises every {seconds:g} s."
+    return " ".join([first, *sentences]) if sentences else ""
 
 
 def arguments() -> argparse.Namespace:
@@ -130,6 +148,7 @@ def arguments() -> argparse.Namespace:
     add("--systems", nargs="+", choices=(ETCD, ZETCD), default=(ETCD, ZETCD))
     add("--file-system", choices=FILE_SYSTEMS, default=FILE_SYSTEMS[0])
     add("--base-port", type=int, default=24_700)
+    tls.add_argument(parser)
     options = parser.parse_args()
     for name, value in (("delays", min(options.delays)), ("seconds", options.seconds)):
         if value <= 0:

@@ -23,6 +23,7 @@ from typing import Final
 from rich.console import Console
 from rich.table import Table
 
+from bench import tls
 from bench.guard import Directory, interruptible, only_one
 from bench.large_calls import Api
 from bench.peers.build import build_program
@@ -43,25 +44,35 @@ _BEHIND_MEGABYTES: Final = 20
 _PATIENCE_SECONDS: Final = 120.0
 
 
-def cluster_on(machines: Sequence[Machine], system: str, program: Sequence[str]) -> Cluster:
+def cluster_on(
+    machines: Sequence[Machine], system: str, program: Sequence[str], *, is_tls: bool = False
+) -> Cluster:
     """Return a cluster with one member on each machine."""
     directory = Directory(system)
-    peers = [f"http://{each.address}:{_PEER_PORT}" for each in machines]
+    peers = [
+        tls.url_of(tls.endpoint_at(_PEER_PORT, each.address, is_tls=is_tls)) for each in machines
+    ]
     everyone = ",".join(f"m{number}={url}" for number, url in enumerate(peers))
     plans = []
     for number, machine in enumerate(machines):
-        name, endpoint = f"m{number}", f"{machine.address}:{_CLIENT_PORT}"
+        name, endpoint = f"m{number}", tls.endpoint_at(_CLIENT_PORT, machine.address, is_tls=is_tls)
         flags = (
             f"--name={name}",
             f"--data-dir={directory.path / name}",
-            f"--listen-client-urls=http://{endpoint}",
-            f"--advertise-client-urls=http://{endpoint}",
+            f"--listen-client-urls={tls.url_of(endpoint)}",
+            f"--advertise-client-urls={tls.url_of(endpoint)}",
             f"--listen-peer-urls={peers[number]}",
             f"--initial-advertise-peer-urls={peers[number]}",
             f"--initial-cluster={everyone}",
+            *tls.member_flags(endpoint),
         )
         plans.append(MemberPlan(name, (*machine.prefix, *program, *flags), endpoint))
     return Cluster(system, plans, directory)
+
+
+def _client(endpoint: str) -> Client:
+    options = tls.client_options(endpoint)
+    return Client(tls.url_of(endpoint), timeout=_PATIENCE_SECONDS, options=options)
 
 
 def _seconds(work: Callable[[], object]) -> float:
@@ -89,7 +100,7 @@ def _open_watches(api: Api, count: int) -> None:
 def measure_calls(endpoint: str, watches: int) -> dict[str, float]:
     """Return the latency in seconds of each type of request to the given member."""
     large = pb.PutRequest(key=b"/large", value=os.urandom(1_000_000))
-    client = Client(f"http://{endpoint}", timeout=_PATIENCE_SECONDS)
+    client = _client(endpoint)
     with client, LeaseSession(client, ttl=600) as session, Api(endpoint) as api:
         lock = Lock(session, "/lock")
         return {
@@ -115,7 +126,7 @@ def measure_catch_up(cluster: Cluster, machine: Machine) -> dict[str, float]:
     """Restart a member that has missed writes, and time how long it takes to listen and then to catch up."""
     member = cluster.members[_BEHIND]
     member.stop()
-    with Client(f"http://{cluster.endpoints[_LEADER]}", timeout=_PATIENCE_SECONDS) as client:
+    with _client(cluster.endpoints[_LEADER]) as client:
         for number in range(_BEHIND_MEGABYTES):
             client.put(f"/missed/{number}", os.urandom(1_000_000))
         client.put("/last")
@@ -127,7 +138,7 @@ def measure_catch_up(cluster: Cluster, machine: Machine) -> dict[str, float]:
     member.start()
     with machine.entered():
         start = _seconds(partial(_wait, listens))
-        with Client(f"http://{member.plan.endpoint}") as client:
+        with _client(member.plan.endpoint) as client:
             rest = _seconds(partial(_wait, lambda: client.get("/last", serializable=True).kvs))
     return {
         "a member restarts, until it listens": start,
@@ -136,13 +147,13 @@ def measure_catch_up(cluster: Cluster, machine: Machine) -> dict[str, float]:
 
 
 def measure(
-    network: Network, system: str, program: Sequence[str], watches: int
+    network: Network, system: str, program: Sequence[str], watches: int, *, is_tls: bool = False
 ) -> dict[str, float]:
     """Run all measurements on new simulated machines, and return each duration in seconds."""
     machines = [network.machine() for _ in range(MEMBERS)]
     network.set_line(network.home, machines[_NEAR], PERFECT)
     rows = {}
-    with cluster_on(machines, system, program) as cluster:
+    with cluster_on(machines, system, program, is_tls=is_tls) as cluster:
         for place, number in (("nearby follower", _NEAR), ("distant leader", _LEADER)):
             print(f"{system}: calls at the {place}", file=sys.stderr)
             cluster.let_lead(_LEADER)
@@ -157,6 +168,7 @@ def main() -> None:
     parser = argparse.ArgumentParser(description=__doc__)
     parser.add_argument("--round-trip", type=int, default=80, metavar="MS")
     parser.add_argument("--watches", type=int, default=300)
+    tls.add_argument(parser)
     options = parser.parse_args()
     if reason := network_missing():
         parser.error(reason)
@@ -164,12 +176,14 @@ def main() -> None:
     etcd, _ = build_program("etcd"), build_program("loadgen")
     line = Line(round_trip_ms=options.round_trip)
     with only_one(), interruptible(), Network(line, home_line=line) as network:
-        theirs = measure(network, "etcd", [str(etcd)], options.watches)
-        ours = measure(network, "zetcd", [sys.executable, "-m", "zetcd", "etcd"], options.watches)
+        run = partial(measure, network, watches=options.watches, is_tls=options.is_tls)
+        theirs = run("etcd", [str(etcd)])
+        ours = run("zetcd", [sys.executable, "-m", "zetcd", "etcd"])
     table = Table("", "etcd, ms", "zetcd, ms", "ratio")
     rows = []
     for name, seconds in theirs.items():
         rows.append((name, *(f"{1000 * each:,.0f}" for each in (seconds, ours[name]))))
         table.add_row(*rows[-1], f"{ours[name] / seconds:.2f}")
     Console(width=100).print(table)
-    save_table("distance", parser.prog, markdown(("Milliseconds", "etcd", "zetcd"), rows))
+    text = markdown(("Milliseconds", "etcd", "zetcd"), rows)
+    save_table("distance", parser.prog, text, is_tls=options.is_tls)

@@ -10,8 +10,10 @@ from collections.abc import Iterable, Iterator, Mapping, Sequence
 from contextlib import ExitStack
 from itertools import product
 from pathlib import Path
+from statistics import median
 from typing import Final, NamedTuple
 
+from bench import builds, tls
 from bench.large_store.member import System
 from bench.large_store.steps import Plan, Run, Sizes, Times, churn
 from bench.peers.build import build_program
@@ -143,8 +145,26 @@ def _tables(
             yield growth((smallest, keys), ours[smallest], costs)
 
 
-def main() -> int:
-    """Parse the command-line arguments and run the benchmark."""
+def _beside_build(
+    name: str, keys: int, ours: list[Cost], theirs: list[Cost]
+) -> Iterator[tuple[str, ...]]:
+    yield (f"{keys:,} values", "zetcd", name, "ratio", "", "")
+    for cost, base in zip(ours, theirs, strict=True):
+        yield _row(cost.name, cost.value, base.value, 0)
+
+
+def medians(rounds: Sequence[Mapping[int, list[Cost]]]) -> dict[int, list[Cost]]:
+    """Return the median of each of one system's costs, keyed by store size."""
+    return {
+        keys: [
+            costs[0]._replace(value=median(cost.value for cost in costs))
+            for costs in zip(*(each[keys] for each in rounds), strict=True)
+        ]
+        for keys in rounds[0]
+    }
+
+
+def _arguments() -> argparse.Namespace:
     parser = argparse.ArgumentParser(prog=_PROGRAM, description=__doc__)
     parser.add_argument("--values", type=int, nargs="+", default=[150_000])
     parser.add_argument("--churn-seconds", type=float, default=1_800.0)
@@ -153,24 +173,53 @@ def main() -> int:
     parser.add_argument("--bin", type=Path, default=Path(sys.executable).parent, help="of zetcd")
     parser.add_argument("--disk-rate", type=float, default=0, help="MB/s of each disk; needs root")
     parser.add_argument("--alone", action="store_true", help="do not measure etcd")
+    parser.add_argument("--rounds", type=int, default=1)
+    builds.add_argument(parser)
+    tls.add_argument(parser)
     given = parser.parse_args()
-    if min(*given.values, given.rate) < 1 or min(given.churn_seconds, given.disk_rate) < 0:
+    if (
+        min(*given.values, given.rate, given.rounds) < 1
+        or min(given.churn_seconds, given.disk_rate) < 0
+    ):
         parser.error(
-            "--values and --rate must be at least 1, --churn-seconds and --disk-rate at least 0"
+            "--values, --rate and --rounds must be at least 1, --churn-seconds and --disk-rate at least 0"
         )
     if given.disk_rate and (reason := device_missing()):
         parser.error(f"--disk-rate: {reason}")
-    plan = Plan(given.churn_seconds, given.rate, build_program("etcdctl"), given.disk_rate * _MB)
-    systems = [System("zetcd", [str(given.bin / "zetcd"), "etcd"], [str(given.bin / "zetcdutl")])]
+    try:
+        given.build = builds.parse(given.build)
+    except ValueError as error:
+        parser.error(str(error))
+    return given
+
+
+def _systems(given: argparse.Namespace) -> list[System]:
+    server, utl = [str(given.bin / "zetcd"), "etcd"], [str(given.bin / "zetcdutl")]
+    prefixes = {"zetcd": ()} | {name: builds.prefix(each) for name, each in given.build.items()}
+    commands = {name: ([*each, *server], [*each, *utl]) for name, each in prefixes.items()}
     if not given.alone:
-        etcd, etcdutl = build_program("etcd"), build_program("etcdutl")
-        systems.append(System("etcd", [str(etcd)], [str(etcdutl)]))
-    with tempfile.TemporaryDirectory(prefix="large-", dir=given.directory) as directory:
-        costs = _measure(systems, sorted(set(given.values)), plan, Path(directory))
-    for rows in _tables(costs["zetcd"], costs.get("etcd", {})):
+        commands["etcd"] = ([str(build_program("etcd"))], [str(build_program("etcdutl"))])
+    return [System(name, *each, given.is_tls) for name, each in commands.items()]
+
+
+def main() -> int:
+    """Parse the command-line arguments and run the benchmark."""
+    given = _arguments()
+    plan = Plan(given.churn_seconds, given.rate, build_program("etcdctl"), given.disk_rate * _MB)
+    systems, sizes, rounds = _systems(given), sorted(set(given.values)), []
+    for _ in range(given.rounds):
+        with tempfile.TemporaryDirectory(prefix="large-", dir=given.directory) as directory:
+            rounds.append(_measure(systems, sizes, plan, Path(directory)))
+        systems.reverse()
+    costs = {name: medians([each[name] for each in rounds]) for name in rounds[0]}
+    tables = list(_tables(costs["zetcd"], costs.get("etcd", {})))
+    for name, keys in product(given.build, sizes):
+        tables.append(_beside_build(name, keys, costs["zetcd"][keys], costs[name][keys]))
+    for rows in tables:
         print("\n".join(table(list(rows))), end="\n\n")
     if not given.alone and not given.disk_rate:
-        save_table("large-stores", _PROGRAM, manual_table(costs["zetcd"], costs["etcd"]))
+        text = manual_table(costs["zetcd"], costs["etcd"])
+        save_table("large-stores", _PROGRAM, text, is_tls=given.is_tls)
     return 0
 
 

@@ -17,6 +17,7 @@ from typing import Final, NamedTuple
 
 import psutil
 
+from bench import tls
 from bench.memory import memory_of
 from zetcd.client import Client
 from zetcd.errors import ZetcdError
@@ -36,12 +37,13 @@ class System(NamedTuple):
     name: str
     server: Sequence[str]
     utl: Sequence[str]
+    is_tls: bool = False
 
 
-def _free_urls() -> list[str]:
+def _free_urls(scheme: str) -> list[str]:
     with ExitStack() as stack:
         sockets = [stack.enter_context(socket.create_server(("127.0.0.1", 0))) for _ in range(2)]
-        return [f"http://127.0.0.1:{each.getsockname()[1]}" for each in sockets]
+        return [f"{scheme}://127.0.0.1:{each.getsockname()[1]}" for each in sockets]
 
 
 class Member:
@@ -51,7 +53,7 @@ class Member:
         """Choose the member's ports without starting it."""
         self.system, self.name, self.quota_bytes = system, data_dir.name, quota_bytes
         self.data_dir, self._log = data_dir, log
-        self.client_url, self.peer_url = _free_urls()
+        self.client_url, self.peer_url = _free_urls("https" if system.is_tls else "http")
         #: The peak total file size, and the peak memory usage excluding the page cache.
         self.file_bytes_max = self.memory_bytes_max = 0
         #: The peak memory usage excluding both the page cache and an in-memory store.
@@ -76,6 +78,7 @@ class Member:
             f"--listen-peer-urls={self.peer_url}",
             f"--initial-cluster-state={'existing' if others else 'new'}",
             f"--quota-backend-bytes={self.quota_bytes}",
+            *tls.member_flags(self.client_url),
         ]
         command = [*self.system.server, *self.identity(*others), *flags]
         with self._log.open("ab") as log:
@@ -84,7 +87,7 @@ class Member:
 
     def client(self, timeout: float = 600.0) -> Client:
         """Return a client for this member's etcd API."""
-        return Client(self.client_url, timeout=timeout)
+        return Client(self.client_url, timeout=timeout, options=tls.client_options(self.client_url))
 
     def wait(self, condition: Callable[[Client], object]) -> None:
         """Poll the member until ``condition`` is true."""
@@ -97,12 +100,11 @@ class Member:
         raise RuntimeError(f"{self.name} does not serve:\n{self._log.read_text()[-2000:]}")
 
     def wait_for_read(self, revision: int, *, is_linearizable: bool = True) -> None:
-        """Poll until a read returns at least ``revision``. Plain HTTP keeps a client's backoff out of the timing."""
+        """Poll until a read returns at least ``revision``. A bare request keeps client backoff out of the timing."""
         body = json.dumps({"key": "AA==", "serializable": not is_linearizable})
-        address = self.client_url.removeprefix("http://")
         deadline = time.monotonic() + STEP_SECONDS_MAX
         while self._process and self._process.poll() is None and time.monotonic() < deadline:
-            connection = http.client.HTTPConnection(address, timeout=5)
+            connection = tls.http_connection(self.client_url, timeout=5)
             with closing(connection), suppress(OSError, http.client.HTTPException, ValueError):
                 connection.request("POST", "/v3/kv/range", body)
                 header = json.load(connection.getresponse()).get("header", {})

@@ -16,6 +16,7 @@ from pathlib import Path
 from random import Random
 from typing import Final, NamedTuple
 
+from bench import tls
 from bench.large_store.member import STEP_SECONDS_MAX, Member, System
 from bench.systems.device import Device
 from zetcd.client import AsyncClient
@@ -133,7 +134,7 @@ class Run:
                 puts = tuple(PutRequest(_key(n), self._values[n % _VALUES]) for n in numbers)
                 await self._write(client, TxnRequest(success=puts))
 
-        async with AsyncClient(self._first.client_url, timeout=600.0) as client:
+        async with self._client() as client:
             await asyncio.gather(*(put_some() for _ in range(_LOAD_CLIENTS)))
             status = await client.status()
         self._quota_bytes, self._revision = status.db_size_in_use, status.header.revision
@@ -145,7 +146,7 @@ class Run:
         pause = _CHURN_PUTS / plan.puts_per_second
         total = max(_COMPACTIONS, int(plan.churn_seconds / pause))
         began, earlier = time.monotonic(), 0
-        async with AsyncClient(self._first.client_url, timeout=600.0) as client:
+        async with self._client() as client:
             for done in range(1, total + 1):
                 self._say(f"churn, {done / total:.0%}", is_progress=done > 1)
                 keys = [_key(rng.randrange(self._keys)) for _ in range(_CHURN_PUTS)]
@@ -179,6 +180,10 @@ class Run:
         puts = sorted(self._put_seconds) or [0.0]
         percentiles = (puts[len(puts) // 2], puts[len(puts) * 99 // 100])
         return Times(start, catch_up, snapshot, restore, *percentiles)
+
+    def _client(self) -> AsyncClient:
+        url = self._first.client_url
+        return AsyncClient(url, timeout=600.0, options=tls.client_options(url))
 
     def _new_disk(self, name: str) -> Path:
         path = self._directory / name
@@ -285,6 +290,7 @@ class Run:
     def _save(self, member: Member, file: Path) -> float:
         """Time ``etcdctl snapshot save``. Both systems use the same client."""
         command = [str(self._plan.etcdctl), f"--endpoints={member.client_url}"]
+        command += tls.client_flags(member.client_url, "cacert", "cert", "key")
         with self._putting(member), self._timed("snapshot save") as seconds:
             _run([*command, "snapshot", "save", str(file)])
         return seconds[0]

@@ -1,7 +1,8 @@
 """Publishes a run by copying its small files into the repository and updating the documentation.
 
 Each part of a run writes a summary that contains named Markdown blocks. In README.md and docs/performance.md, each
-block is inserted between the markers ``<!-- bench: NAME -->`` and ``<!-- bench: end -->``.
+block is inserted between the markers ``<!-- bench: NAME -->`` and ``<!-- bench: end -->``. Blocks named ``NAME/PART``
+follow the block ``NAME``, so that several parts can share one pair of markers.
 """
 
 from __future__ import annotations
@@ -39,6 +40,8 @@ class Summary(msgspec.Struct, frozen=True):
     command: str
     #: The lines of each Markdown block, keyed by marker name.
     blocks: dict[str, list[str]]
+    #: Whether clients and peers used mutual TLS.
+    is_tls: bool = False
 
 
 def directory_of(part: str) -> Path:
@@ -49,16 +52,25 @@ def directory_of(part: str) -> Path:
 def write_summary(session: Session, blocks: Mapping[str, str], directory: Path) -> None:
     """Write the summary file for one part of a run."""
     lines = {name: text.splitlines() for name, text in blocks.items() if text}
-    text = msgspec.json.encode(Summary(_conditions(session), session.command, lines))
+    text = msgspec.json.encode(
+        Summary(_conditions(session), session.command, lines, session.is_tls)
+    )
     directory.mkdir(parents=True, exist_ok=True)
     (directory / SUMMARY).write_bytes(msgspec.json.format(text, indent=1) + b"\n")
 
 
-def save_table(name: str, program: str, table: str) -> None:
+def save_table(name: str, program: str, table: str, *, is_tls: bool = False) -> None:
     """Add a standalone benchmark's table to today's run so that it can be published."""
-    command = shlex.join([*program.split(), *sys.argv[1:]]).replace(f"{ROOT}/", "")
+    save_blocks(directory_of(name), program, {name: table}, is_tls=is_tls)
+
+
+def save_blocks(directory: Path, program: str, blocks: Mapping[str, str], *, is_tls: bool) -> None:
+    """Write a standalone benchmark's summary. Its command is recorded without this machine's paths."""
+    words = (re.sub(r"(^|=)/.*", r"\1PATH", each.replace(f"{ROOT}/", "")) for each in sys.argv[1:])
+    command = shlex.join([*program.split(), *words])
     session = Session(datetime.now(UTC).isoformat(), command, machine_facts(ROOT), versions())
-    write_summary(session, {name: table}, directory_of(name))
+    session.is_tls = is_tls
+    write_summary(session, blocks, directory)
 
 
 def _conditions(session: Session) -> str:
@@ -125,16 +137,21 @@ def documents(root: Path) -> dict[Path, str]:
     """Return the text of each document with the published results inserted."""
     parts = _summaries(root / _PUBLISHED).values()
     blocks = {name: "\n".join(lines) for part in parts for name, lines in part.blocks.items()}
+    for name in sorted(each for each in blocks if "/" in each):
+        marker = name.partition("/")[0]
+        blocks[marker] = f"{blocks.get(marker, '')}\n\n{blocks[name]}".lstrip()
     blocks["commands"] = _commands(parts)
     return {root / name: replaced((root / name).read_text(), blocks, name) for name in _DOCUMENTS}
 
 
 def _commands(parts: Iterable[Summary]) -> str:
     """List the benchmark commands, grouped by the conditions under which they ran."""
-    lists: dict[str, list[str]] = {}
+    lists: dict[str, set[str]] = {}
     for part in parts:
-        lists.setdefault(part.conditions, []).append(f"* `{part.command}`")
-    return "\n\n".join("\n".join([conditions, "", *own]) for conditions, own in lists.items())
+        security = "using mutual TLS for clients and peers" if part.is_tls else "without TLS"
+        conditions = f"{part.conditions.removesuffix(':')}, {security}:"
+        lists.setdefault(conditions, set()).add(f"* `{part.command}`")
+    return "\n\n".join("\n".join([text, "", *sorted(own)]) for text, own in lists.items())
 
 
 def replaced(text: str, blocks: Mapping[str, str], name: str) -> str:

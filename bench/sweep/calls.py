@@ -13,7 +13,7 @@ from functools import cache
 
 import msgspec
 
-from bench.drivers import DriverFailed
+from bench.drivers import DriverFailed, environment_for
 from bench.large_store.steps import pods
 from bench.peers.build import build_program
 from bench.results import Calls, Report, Second, Spec
@@ -60,7 +60,9 @@ def fill(endpoints: list[str], keys: int) -> None:
     """Write the given number of pod-like values."""
     spec = _spec("fill-pods", endpoints, keys) | {"timeout_seconds": 30}
     command, text = [build_program("loadgen"), "run"], msgspec.json.encode(spec)
-    if subprocess.run(command, input=text, stdout=subprocess.DEVNULL, check=False).returncode:
+    env = environment_for(endpoints[0])
+    done = subprocess.run(command, input=text, stdout=subprocess.DEVNULL, env=env, check=False)
+    if done.returncode:
         raise DriverFailed("the store could not be filled")
 
 
@@ -72,9 +74,10 @@ def load(endpoints: list[str], keys: int, rate: float, number: int) -> Iterator[
     spec |= {"seed": SEED + number, "observe_milliseconds": 250}
     spec |= {"kept_leases": 5 * MEMBERS, "lease_seconds": 5}
     command, pipe, record = [build_program("loadgen"), "run"], subprocess.PIPE, Record()
+    env = environment_for(endpoints[0])
     with (
         tempfile.TemporaryFile() as log,
-        subprocess.Popen(command, stdin=pipe, stdout=pipe, stderr=log) as process,
+        subprocess.Popen(command, stdin=pipe, stdout=pipe, stderr=log, env=env) as process,
     ):
         try:
             process.stdin.write(msgspec.json.encode(spec))

@@ -7,6 +7,7 @@ from collections.abc import Callable
 from dataclasses import replace
 from pathlib import Path
 
+from bench import builds
 from bench.results import Session
 from bench.session import ETCD, ZETCD, Options
 from bench.sweep.cases import DEFAULT, GROUPS, cases_by_system
@@ -30,13 +31,7 @@ def add_arguments(parser: argparse.ArgumentParser) -> None:
     add("--rate", type=float, default=500.0, help="independent calls a second")
     add("--clients", type=int, default=100, help="closed loops that measure the throughput")
     add("--file-system", choices=FILE_SYSTEMS, default=FILE_SYSTEMS[0])
-    add(
-        "--build",
-        action="append",
-        default=[],
-        metavar="SYSTEM=DIRECTORY",
-        help="name another build of zetcd, such as 0.4.0=../old/build/release",
-    )
+    builds.add_argument(parser)
     add("--stores", type=Path, default=STORES_DIR, help="where filled stores are kept")
     add("--fill-only", action="store_true", help="fill the stores for a later run")
     parser.set_defaults(systems=f"{ETCD},{ZETCD}")
@@ -51,13 +46,13 @@ def work_of(arguments: argparse.Namespace) -> Callable[[Session, Options], None]
     for name in ("seconds", "stall_seconds", "keys", "rate", "clients"):
         if not (value := getattr(arguments, name)) > 0:
             raise ValueError(f"--{name.replace('_', '-')} is {value}; it must be above 0")
-    builds = dict(map(_build, arguments.build))
+    others = builds.parse(arguments.build)
     durations = (arguments.seconds, arguments.stall_seconds)
     cases = cases_by_system(arguments.cases or DEFAULT, arguments.systems.split(","), *durations)
-    known = (ETCD, ZETCD, ON_DISK, *builds)
+    known = (ETCD, ZETCD, ON_DISK, *others)
     if unknown := [each for each in cases if each not in known]:
         raise ValueError(f"no such system: {unknown[0]!r}; choose from {', '.join(known)}")
-    setup = Setup(arguments.keys, arguments.file_system, builds, arguments.stores)
+    setup = Setup(arguments.keys, arguments.file_system, others, arguments.stores)
 
     def work(session: Session, options: Options) -> None:
         # Strip the local build paths, because reports are published.
@@ -71,10 +66,3 @@ def work_of(arguments: argparse.Namespace) -> Callable[[Session, Options], None]
             run_sweep(session, SweepPlan(cases, setup, arguments.rate, arguments.clients), options)
 
     return work
-
-
-def _build(text: str) -> tuple[str, Path]:
-    name, _, directory = text.partition("=")
-    if not directory or not Path(directory, "zetcd/__init__.py").exists():
-        raise ValueError(f"--build is {text!r}; it must be SYSTEM=DIRECTORY with the package zetcd")
-    return name, Path(directory).resolve()

@@ -11,6 +11,7 @@ from contextlib import ExitStack, closing, contextmanager
 from dataclasses import dataclass, replace
 from pathlib import Path
 
+from bench import tls
 from bench.guard import ROOT
 from bench.session import ETCD, ZETCD, Options, start_cluster
 from bench.sweep.calls import fill
@@ -116,7 +117,7 @@ def _impair(device: Device, case: Case) -> None:
 def _serves(member: Member) -> bool:
     """Return whether the member can serve a linearizable read."""
     try:
-        with closing(http.client.HTTPConnection(member.plan.endpoint, timeout=2)) as connection:
+        with closing(tls.http_connection(member.plan.endpoint, timeout=2)) as connection:
             headers = {"Content-Type": "application/json"}
             connection.request("POST", "/v3/kv/range", '{"key": "AA=="}', headers)
             return connection.getresponse().status == http.HTTPStatus.OK
@@ -159,11 +160,8 @@ def mount(member: Member, file_system: str, fault_seconds: float, stack: ExitSta
 
 def _cluster(system: str, setup: Setup, options: Options) -> Cluster:
     """Return a cluster that is accessed only through the etcd API, which every build supports."""
-    made = start_cluster(ETCD if system == ETCD else ZETCD, options, setup.members)
+    made = start_cluster(system, replace(options, builds=setup.builds), setup.members)
     plans = [member.plan for member in made.members]
-    if system in setup.builds:
-        prefix = ("env", "PYTHONSAFEPATH=1", f"PYTHONPATH={setup.builds[system]}")
-        plans = [replace(plan, command=(*prefix, *plan.command)) for plan in plans]
     if system == ON_DISK:
         for file in made.directory.path.glob("*/config.toml"):
             config = load_config(file)
@@ -177,10 +175,11 @@ def _cluster(system: str, setup: Setup, options: Options) -> Cluster:
 def filled(system: str, setup: Setup, options: Options) -> Path:
     """Return the directory that contains the prefilled data for all members, creating it on first use.
 
-    All zetcd builds share one directory. Its name includes the port because the data contains the members' addresses.
+    All zetcd builds share one directory. Its name includes the port and TLS because the data holds the members' URLs.
     """
     system = ETCD if system == ETCD else ZETCD
-    stores = setup.stores_dir / f"{system}-{setup.members}-{setup.keys}-{options.base_port}"
+    name = f"{system}-{setup.members}-{setup.keys}-{options.base_port}"
+    stores = setup.stores_dir / (f"{name}-tls" if options.is_tls else name)
     if stores.exists():
         return stores
     options.say(f"{system}: writing {setup.keys:,} values; later runs reuse {stores}")

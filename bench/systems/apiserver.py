@@ -16,6 +16,7 @@ from typing import Final
 from cryptography.hazmat.primitives import serialization
 from cryptography.hazmat.primitives.asymmetric import ec
 
+from bench import tls
 from bench.systems.cluster import Cluster, ClusterFailed
 from bench.systems.member import Member, MemberPlan
 
@@ -75,7 +76,8 @@ class Apiserver:
         self._command = (
             str(program),
             *ALONE,
-            f"--etcd-servers={','.join(f'http://{each}' for each in cluster.endpoints)}",
+            f"--etcd-servers={','.join(map(tls.url_of, cluster.endpoints))}",
+            *tls.client_flags(cluster.endpoints[0], "etcd-cafile", "etcd-certfile", "etcd-keyfile"),
             f"--secure-port={port}",
             f"--cert-dir={self._home}",
             f"--token-auth-file={self._home / 'tokens'}",

@@ -4,6 +4,7 @@ from __future__ import annotations
 
 from pathlib import Path
 
+from bench import tls
 from bench.guard import Directory
 from bench.systems.cluster import MEMBERS, Cluster
 from bench.systems.member import MemberPlan
@@ -19,6 +20,8 @@ def etcd_cluster(
     base_port: int,
     advertised_port: int = 0,
     members: int = MEMBERS,
+    *,
+    is_tls: bool = False,
 ) -> Cluster:
     """Return an etcd cluster with the default settings.
 
@@ -26,7 +29,7 @@ def etcd_cluster(
     """
 
     def url(number: int, offset: int, base: int = base_port) -> str:
-        return f"http://127.0.0.1:{base + PORTS_PER_MEMBER * number + offset}"
+        return tls.url_of(tls.endpoint_at(base + PORTS_PER_MEMBER * number + offset, is_tls=is_tls))
 
     everyone = ",".join(f"etcd{number}={url(number, 1)}" for number in range(members))
     plans = []
@@ -47,6 +50,7 @@ def etcd_cluster(
             *("--initial-cluster", everyone, "--initial-cluster-state", "new"),
             *("--heartbeat-interval", "100", "--election-timeout", "1000"),
             *("--quota-backend-bytes", str(_QUOTA_BYTES), "--log-level", "error"),
+            *tls.member_flags(url(number, 0)),
         )
         endpoint = url(number, 0).removeprefix("http://")
         plans.append(MemberPlan(name, command, endpoint, data_dir=data_dir))

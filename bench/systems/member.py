@@ -25,7 +25,7 @@ class MemberPlan:
 
     name: str
     command: tuple[str, ...]
-    #: The host and port of the member's etcd API.
+    #: The host and port of the member's etcd API, preceded by ``https://`` if it uses TLS.
     endpoint: str
     #: The endpoint for ZeroMQ clients, or an empty string if there is none.
     native: str = ""

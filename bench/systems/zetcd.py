@@ -6,15 +6,19 @@ import contextlib
 import sys
 import tempfile
 from collections.abc import Callable
+from dataclasses import replace
 from pathlib import Path
 
+from bench import tls
 from bench.drivers import MemberView
 from bench.guard import Directory
 from bench.systems.cluster import MEMBERS, Cluster
 from bench.systems.member import MemberPlan
-from zetcd.client import Client
+from zetcd.client import Client, ClientOptions
 from zetcd.commands.local import LocalOptions, node_config
 from zetcd.commands.status import local_configs
+from zetcd.config import Config
+from zetcd.config.tree import TransportSecurity
 from zetcd.errors import ZetcdError
 from zetcd.supervision.node_status import NodeStatus
 from zetcd.supervision.status_query import NodeReply, query_status
@@ -74,7 +78,12 @@ class ZetcdCluster(Cluster):
     def hand_over(self, view: list[MemberView], number: int) -> None:
         """Request a leadership transfer over the native protocol."""
         leader = [member.member_id for member in view].index(view[number].leader)
-        with contextlib.suppress(ZetcdError), Client([self.native[leader]]) as client:
+        is_tls = tls.is_secure(self.endpoints[leader])
+        options = ClientOptions(curve=tls.native_keys()) if is_tls else ClientOptions()
+        with (
+            contextlib.suppress(ZetcdError),
+            Client([self.native[leader]], options=options) as client,
+        ):
             client.move_leader(int(view[number].member_id, 16))
 
 
@@ -97,7 +106,34 @@ def _view(endpoint: str, reply: NodeReply) -> MemberView:
     )
 
 
-def zetcd_cluster(directory: Directory, base_port: int, members: int = MEMBERS) -> ZetcdCluster:
+def _secured(config: Config) -> Config:
+    """Make a member require certificates of clients and peers, and a key of native clients."""
+    own, keys = tls.certificates(), tls.native_keys()
+    security = TransportSecurity(
+        cert_file=own.cert_file,
+        key_file=own.key_file,
+        trusted_ca_file=own.ca_file,
+        client_cert_auth=True,
+    )
+    clients, peers = (
+        (f"https://{tls.address_of(urls[0])}",)
+        for urls in (config.listen_client_urls, config.listen_peer_urls)
+    )
+    return replace(
+        config,
+        listen_client_urls=clients,
+        listen_peer_urls=peers,
+        initial_cluster=config.initial_cluster.replace("tcp://", "https://"),
+        client_transport_security=security,
+        peer_transport_security=security,
+        native_key_file=keys.key_file,
+        native_client_keys_file=keys.server_keys_file,
+    )
+
+
+def zetcd_cluster(
+    directory: Directory, base_port: int, members: int = MEMBERS, *, is_tls: bool = False
+) -> ZetcdCluster:
     """Return a cluster with zetcd's defaults of a 100 ms heartbeat interval and a 1000 ms election timeout."""
     options = LocalOptions(nodes=members, directory=directory.path, base_port=base_port)
     plans = []
@@ -105,13 +141,13 @@ def zetcd_cluster(directory: Directory, base_port: int, members: int = MEMBERS) 
         config = node_config(number, options, directory.path)
         home = directory.path / config.name
         home.mkdir(mode=0o700, parents=True)
-        (home / "config.toml").write_text(config.to_toml())
+        (home / "config.toml").write_text((_secured(config) if is_tls else config).to_toml())
         port = base_port + PORTS_PER_MEMBER * number
         plans.append(
             MemberPlan(
                 config.name,
                 (sys.executable, "-m", "zetcd", "supervise", str(home / "config.toml")),
-                f"127.0.0.1:{port}",
+                tls.endpoint_at(port, is_tls=is_tls),
                 f"tcp://127.0.0.1:{port + 2}",
                 home / "data",
             )

@@ -3,18 +3,22 @@
 from __future__ import annotations
 
 import signal
+import ssl
 import subprocess
 import sys
 import time
 import timeit
+from contextlib import closing
+from http.client import HTTPSConnection
 from pathlib import Path
 
 import psutil
 import pytest
 
+from bench import tls
 from bench.__main__ import parser
 from bench.curve import measure_point
-from bench.drivers import ask_members
+from bench.drivers import ask_members, run_go
 from bench.guard import Directory, leftovers
 from bench.histogram import bucket_of
 from bench.peers.build import BuildUnavailable, build_program
@@ -68,7 +72,7 @@ def test_one_workload_runs_on_both_systems(tmp_path: Path) -> None:
     )
     assert done.returncode == 0, done.stdout + done.stderr
     session = from_json((tmp_path / "report" / "results.json").read_bytes())
-    assert session.notes == []
+    assert (session.notes, session.is_tls) == ([], True)
     assert {each.system for each in session.measurements} == {"etcd", "zetcd", "zetcd-native"}
     for each in session.measurements:
         assert each.report.measured > 0, each.system
@@ -87,7 +91,8 @@ def test_a_delay_of_5_ms_is_part_of_each_put_of_a_curve(system: str, tmp_path: P
     options = Options(seconds=1.0, warmup_seconds=0.0, base_port=port, runs_dir=tmp_path)
     with start_cluster(system, options, members=1).with_slow_disks() as cluster:
         cluster.delay_syncs(5, [0])
-        with Client(f"http://{cluster.endpoints[0]}") as client:
+        (endpoint,) = cluster.endpoints
+        with Client(endpoint, options=tls.client_options(endpoint)) as client:
             assert min(timeit.repeat(lambda: client.put(b"k", b"v"), number=1, repeat=50)) >= 0.005
         point = measure_point(cluster, CurvePoint(system, "one", 0, "put", 300), options)
     assert (point.failed, point.p99_ms >= point.p50_ms >= 5) == (0, True)
@@ -105,6 +110,34 @@ def test_the_sweep_slows_the_devices_under_the_members(tmp_path: Path) -> None:
     (point,) = from_json((tmp_path / "output/results.json").read_bytes()).sweep
     assert point.calls.latency_ms["put p50"] >= 20
     assert leftovers(tmp_path / "dir") == []
+
+
+@pytest.mark.timeout(2000)
+@pytest.mark.parametrize("system", ["etcd", "zetcd"])
+def test_a_benchmarked_member_serves_only_clients_with_a_certificate(system, tmp_path):
+    program("etcd")
+    program("loadgen")
+    options = Options(base_port=free_base_port(_PORTS_OF_A_CLUSTER), runs_dir=tmp_path)
+    with start_cluster(system, options, members=1) as cluster:
+        (endpoint,) = cluster.endpoints
+        with Client(endpoint, options=tls.client_options(endpoint)) as client:
+            assert all(map(tls.is_secure, client.member_list().members[0].peer_urls))
+        context = ssl.create_default_context(cafile=tls.certificates().ca_file)
+        with (
+            closing(HTTPSConnection(tls.address_of(endpoint), context=context)) as stranger,
+            pytest.raises((ssl.SSLError, ConnectionError)),
+        ):
+            stranger.request("GET", "/version") or stranger.getresponse()
+
+
+@pytest.mark.timeout(2000)
+def test_each_kind_of_list_returns_all_keys(tmp_path):
+    program("loadgen")
+    options = Options(base_port=free_base_port(_PORTS_OF_A_CLUSTER), runs_dir=tmp_path)
+    with start_cluster("zetcd", options, members=1) as cluster:
+        spec = {"endpoints": cluster.endpoints, "preload": 50, "seconds": 0.3, "warmup_seconds": 0}
+        for kind in ("list", "list-stream", "list-keys"):
+            assert run_go(spec | {"kind": kind, "timeout_seconds": 60}).errors == {}
 
 
 @pytest.mark.timeout(2000)

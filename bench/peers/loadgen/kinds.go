@@ -3,6 +3,7 @@ package main
 import (
 	"context"
 	"fmt"
+	"runtime/debug"
 	"sync"
 	"sync/atomic"
 
@@ -21,6 +22,10 @@ func (r *Run) operation() (Operation, error) {
 		return r.get, nil
 	case "range":
 		return r.list, nil
+	case "list", "list-keys", "list-stream":
+		// With responses this large, a heap that keeps growing would cost more than the collector does.
+		debug.SetGCPercent(100)
+		return r.listWhole, nil
 	case "mixed":
 		return r.mixed, nil
 	case "cas":
@@ -60,6 +65,44 @@ func (r *Run) list(ctx context.Context, worker *Worker) (string, error) {
 		err = fmt.Errorf("%d keys, not %d", len(answer.Kvs), r.spec.Limit)
 	}
 	return "", err
+}
+
+// listWhole reads all keys with one call.
+func (r *Run) listWhole(ctx context.Context, worker *Worker) (string, error) {
+	count, err := r.countListed(ctx, worker.client)
+	if err == nil && count != r.spec.Preload {
+		err = fmt.Errorf("%d keys, not %d", count, r.spec.Preload)
+	}
+	return "", err
+}
+
+func (r *Run) countListed(ctx context.Context, client *clientv3.Client) (int, error) {
+	options := []clientv3.OpOption{clientv3.WithPrefix()}
+	switch r.spec.Kind {
+	case "list-stream":
+		return countStreamed(client.GetStream(ctx, "bench/", options...))
+	case "list-keys":
+		options = append(options, clientv3.WithKeysOnly())
+	}
+	answer, err := client.Get(ctx, "bench/", options...)
+	if err != nil {
+		return 0, err
+	}
+	return len(answer.Kvs), nil
+}
+
+func countStreamed(parts clientv3.GetStreamChan, err error) (int, error) {
+	if err != nil {
+		return 0, err
+	}
+	count := 0
+	for part := range parts {
+		if err := part.Err(); err != nil {
+			return 0, err
+		}
+		count += len(part.Kvs)
+	}
+	return count, nil
 }
 
 func (r *Run) mixed(ctx context.Context, worker *Worker) (string, error) {

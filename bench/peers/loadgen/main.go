@@ -6,6 +6,8 @@
 //	loadgen list ENDPOINT               reads all keys in pages of 10,000, writes their number and the seconds
 //	loadgen buckets VALUE...            the bucket of each value, as bench/histogram.py must have it
 //
+// For https endpoints, LOADGEN_CACERT, LOADGEN_CERT and LOADGEN_KEY name the client's files.
+//
 // All of it is etcd's own Go client, so that two systems are measured through the same client.
 package main
 
@@ -197,7 +199,7 @@ func listAll(arguments []string) error {
 	if len(arguments) != 1 {
 		return fmt.Errorf("list: say one endpoint")
 	}
-	client, err := clientv3.New(clientv3.Config{
+	client, err := newClient(clientv3.Config{
 		Endpoints: arguments, DialTimeout: 10 * time.Second, MaxCallRecvMsgSize: 1 << 30,
 	})
 	if err != nil {

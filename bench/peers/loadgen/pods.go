@@ -108,7 +108,7 @@ func (r *Run) pods() error {
 }
 
 func (r *Run) servedClient(endpoints []string) (*clientv3.Client, int64, error) {
-	client, err := clientv3.New(clientv3.Config{Endpoints: endpoints, Logger: zap.NewNop()})
+	client, err := newClient(clientv3.Config{Endpoints: endpoints, Logger: zap.NewNop()})
 	if err != nil {
 		return nil, 0, err
 	}

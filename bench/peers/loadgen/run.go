@@ -4,12 +4,14 @@ import (
 	"context"
 	"fmt"
 	"math/rand/v2"
+	"os"
 	"runtime"
 	"sync"
 	"sync/atomic"
 	"syscall"
 	"time"
 
+	"go.etcd.io/etcd/client/pkg/v3/transport"
 	clientv3 "go.etcd.io/etcd/client/v3"
 	"google.golang.org/grpc/status"
 )
@@ -68,7 +70,20 @@ func newRun(spec Spec) (*Run, error) {
 }
 
 func connect(endpoint string) (*clientv3.Client, error) {
-	return clientv3.New(clientv3.Config{Endpoints: []string{endpoint}, DialTimeout: 10 * time.Second})
+	return newClient(clientv3.Config{Endpoints: []string{endpoint}, DialTimeout: 10 * time.Second})
+}
+
+// newClient presents the certificate that the environment names, if it names one.
+func newClient(config clientv3.Config) (client *clientv3.Client, err error) {
+	files := transport.TLSInfo{
+		TrustedCAFile: os.Getenv("LOADGEN_CACERT"), CertFile: os.Getenv("LOADGEN_CERT"), KeyFile: os.Getenv("LOADGEN_KEY"),
+	}
+	if !files.Empty() {
+		if config.TLS, err = files.ClientConfig(); err != nil {
+			return nil, err
+		}
+	}
+	return clientv3.New(config)
 }
 
 func (r *Run) worker(number int) *Worker {
@@ -77,6 +92,9 @@ func (r *Run) worker(number int) *Worker {
 	worker.value = make([]byte, r.spec.ValueBytes)
 	for at := range worker.value {
 		worker.value[at] = byte('a' + worker.rng.IntN(26))
+		if r.spec.IsBinary {
+			worker.value[at] = byte(worker.rng.Uint32())
+		}
 	}
 	return worker
 }

@@ -19,6 +19,8 @@ type Spec struct {
 	KeyBytes       int     `json:"key_bytes"`
 	ValueBytes     int     `json:"value_bytes"`
 	Keys           int     `json:"keys"`
+	// Values consist of random bytes, which do not compress, instead of letters.
+	IsBinary bool `json:"is_binary"`
 	// The values of pods.
 	Values []string `json:"values"`
 	// Keys that are there before the run.

@@ -4,7 +4,7 @@ from __future__ import annotations
 
 import zstandard
 
-from bench.large_store.__main__ import beside_etcd, costs_of, growth, manual_table
+from bench.large_store.__main__ import beside_etcd, costs_of, growth, manual_table, medians
 from bench.large_store.steps import Sizes, Times, pods
 
 SIZES, TIMES = Sizes(*[1e6] * 5), Times(*[1.0] * 6)
@@ -37,6 +37,11 @@ def test_on_a_slow_disk_no_step_may_take_longer_than_etcds() -> None:
 def test_the_manual_shows_etcd_and_then_zetcd_without_a_target() -> None:
     ours = costs_of(SIZES, {"loaded": TIMES._replace(restore=3)})
     assert "| loaded: restore and start, s | 1.00 | 3.00 |" in manual_table({10: ours}, {10: ONES})
+
+
+def test_each_cost_is_the_median_of_its_rounds() -> None:
+    rounds = [{10: costs_of(SIZES, {"loaded": TIMES._replace(restore=s)})} for s in (9, 0.5, 1)]
+    assert medians(rounds) == {10: ONES}
 
 
 def test_times_may_grow_with_the_data_and_memory_besides_the_store_may_not() -> None:

@@ -7,7 +7,14 @@ from pathlib import Path
 import pytest
 
 from bench.report.manual import blocks_of
-from bench.report.publishing import NOT_MEASURED, documents, publish, replaced, write_summary
+from bench.report.publishing import (
+    NOT_MEASURED,
+    documents,
+    publish,
+    replaced,
+    save_blocks,
+    write_summary,
+)
 from bench.results import Session
 from bench.sweep.cases import Case
 from tests.unit.bench.samples import curve, session, sweep_point
@@ -94,6 +101,24 @@ def test_parts_of_one_run_share_their_conditions_and_an_older_part_keeps_its_own
     expected = ["2026-01-01", "`a`", "2026-01-02", "`b`", "`c`"]
     assert sorted(expected, key=text.index) == expected
     assert all(text.count(each) == 1 for each in expected)
+
+
+def test_each_command_is_listed_once_under_its_own_use_of_tls(root: Path) -> None:
+    for part, command, is_tls in (("a", "old", False), ("b", "new", True), ("c", "new", True)):
+        write_summary(Session("", command, is_tls=is_tls), {part: "table"}, root / "run" / part)
+    publish(root / "run", root)
+    text = (root / "docs/performance.md").read_text()
+    assert "without TLS:\n\n* `old`\n\n" in text
+    assert "mutual TLS for clients and peers:\n\n* `new`\n\n" in text
+
+
+def test_other_parts_add_to_the_headline_without_their_paths(root: Path, monkeypatch) -> None:
+    monkeypatch.setattr("sys.argv", ["bench", "--build", f"old={root}", "--program", str(root)])
+    save_blocks(root / "run/a", "bench", {"headline/a": "second"}, is_tls=True)
+    save_blocks(root / "run/b", "bench", {"headline": "first"}, is_tls=True)
+    publish(root / "run", root)
+    assert (root / "README.md").read_text() == marked("headline", "first\n\nsecond")
+    assert str(root) not in (root / "docs/performance.md").read_text()
 
 
 def test_a_directory_without_results_is_refused(tmp_path: Path) -> None:

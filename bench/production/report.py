@@ -1,0 +1,79 @@
+"""Combines the rounds of the production benchmark into tables and into sentences for the README."""
+
+from __future__ import annotations
+
+import math
+from collections.abc import Iterator, Mapping, Sequence
+from statistics import median
+
+from bench.production import parts
+from bench.production.parts import Figures, Plan, Row
+from bench.report.curve import SYSTEMS
+from bench.report.manual import markdown
+from bench.report.tables import number, ratio
+from bench.session import ETCD, ZETCD
+from bench.summary import Spread
+
+#: The figures of each round, keyed by system.
+Rounds = Sequence[Mapping[str, Figures]]
+
+
+def _title(part: str, plan: Plan) -> str:
+    return {
+        "one": "One member",
+        "three": "Three members",
+        "lists": f"Two clients list {plan.list_values:,} values of {parts.LIST_VALUE_BYTES:,} random bytes",
+        "sudden": f"The first {plan.slow_seconds:g} s of slow disks, with values of {plan.slow_value_bytes:,} bytes",
+    }[part]
+
+
+def _cell(rounds: Rounds, row: Row, system: str) -> str:
+    values = [each[system][row] for each in rounds]
+    if row.is_count:
+        return f"{sum(values):,.0f}"
+    return "failed" if median(values) == math.inf else number(median(values))
+
+
+def _ratio(rounds: Rounds, row: Row, other: str) -> str:
+    pairs = [] if row.is_count else [(each[ZETCD][row], each[other][row]) for each in rounds]
+    return ratio(Spread.of([ours / theirs for ours, theirs in pairs if 0 < theirs < math.inf]))
+
+
+def comparison(part: str, rounds: Rounds, plan: Plan) -> Iterator[tuple[str, ...]]:
+    """Yield a header and the rows for all systems, with zetcd's ratios, which are formed within each round."""
+    systems = list(rounds[0])
+    others = [each for each in systems if each != ZETCD and ZETCD in systems]
+    yield (_title(part, plan), *systems, *(f"to {each}" for each in others))
+    for row in rounds[0][systems[0]]:
+        cells = (_cell(rounds, row, each) for each in systems)
+        yield (row.label, *cells, *(_ratio(rounds, row, each) for each in others))
+
+
+def blocks_of(part: str, rounds: Rounds, plan: Plan) -> dict[str, str]:
+    """Return what a part contributes to the documentation, which is nothing unless both etcd and zetcd ran."""
+    if not set(SYSTEMS) <= set(rounds[0]):
+        return {}
+    cells = {row: [_cell(rounds, row, each) for each in SYSTEMS] for row in rounds[0][ETCD]}
+    rows = ((row.label, *pair) for row, pair in cells.items())
+    block = {"lists": "lists", "sudden": "sudden"}.get(part, f"production/{part}")
+    return {
+        block: markdown((_title(part, plan), *SYSTEMS), rows),
+        f"headline/{part}": "\n".join(_sentences(cells, plan)),
+    }
+
+
+def _sentences(cells: Mapping[Row, Sequence[str]], plan: Plan) -> Iterator[str]:
+    if parts.BUSY_PUT in cells:
+        theirs, ours = (
+            "fails" if c == "failed" else f"takes {c} ms" for c in cells[parts.BUSY_PUT]
+        )
+        yield f"On a busy host, a single member's median put {ours} with zetcd and {theirs} with etcd."
+    if parts.MEMORY in cells:
+        theirs, ours = cells[parts.MEMORY]
+        yield f"A small member uses {ours} MB of memory with zetcd and {theirs} MB with etcd."
+    if parts.FAILED in cells:
+        theirs, ours = map(" of ".join, zip(cells[parts.FAILED], cells[parts.SENT], strict=True))
+        yield (
+            f"When all disks suddenly take {parts.SUDDEN_DELAY_SECONDS} s per request for {plan.slow_seconds:g} s, "
+            f"at {parts.SUDDEN_RATE} puts per second, {ours} puts fail with zetcd and {theirs} with etcd."
+        )

@@ -1,0 +1,78 @@
+"""Tests how the production and control-plane benchmarks report their results."""
+
+import math
+
+import msgspec
+import pytest
+
+from bench import experiments
+from bench.experiments.control_plane import Run, result_in_words
+from bench.guard import ROOT
+from bench.production.parts import BUSY_PUT, FAILED, PARTS, SENT, Plan, milliseconds
+from bench.production.report import blocks_of, comparison
+from bench.session import Options
+from tests.unit.bench.samples import report
+
+PLAN = Plan(Options(), 100, 40, 500)
+
+
+def rounds_of(row, *pairs):
+    return [
+        {"etcd": {row: theirs, SENT: 10}, "zetcd": {row: ours, SENT: 10}} for theirs, ours in pairs
+    ]
+
+
+def test_ratios_are_formed_within_each_round():
+    _, row, _ = comparison("one", rounds_of(BUSY_PUT, (1, 3), (2, 2), (4, 8)), PLAN)
+    assert row[1:] == ("2.00", "3.00", "2.00x [1.00 to 3.00]")
+
+
+def test_a_failure_in_one_round_reaches_the_headline():
+    blocks = blocks_of("sudden", rounds_of(FAILED, (9, 0), (9, 2), (9, 0)), PLAN)
+    assert "2 of 30 puts fail with zetcd and 27 of 30 with etcd" in blocks["headline/sudden"]
+
+
+def test_a_failed_call_counts_as_the_slowest():
+    some_failed = msgspec.structs.replace(report(90, milliseconds=2), errors={"timeout": 10})
+    assert milliseconds(some_failed, 0.5) == pytest.approx(2, rel=0.02)
+    assert milliseconds(some_failed, 0.99) == math.inf
+
+
+def test_a_run_without_etcd_is_not_published():
+    assert blocks_of("one", [{"zetcd": {BUSY_PUT: 1}, "old": {BUSY_PUT: 2}}], PLAN) == {}
+
+
+@pytest.mark.parametrize("part", PARTS)
+def test_the_documents_have_a_marker_for_each_block(part):
+    text = (ROOT / "README.md").read_text() + (ROOT / "docs/performance.md").read_text()
+    for name in blocks_of(part, rounds_of(BUSY_PUT, (1, 1)), PLAN):
+        assert f"<!-- bench: {name.partition('/')[0]} -->" in text
+
+
+@pytest.mark.parametrize(
+    ("argument", "error"),
+    [
+        ("two", "no such part: 'two'"),
+        ("--systems=old", "no such system: 'old'"),
+        ("--rounds=0", "--rounds is 0"),
+        ("--build=old", "--build is 'old'"),
+    ],
+)
+def test_a_wrong_argument_is_named(argument, error, capsys, monkeypatch):
+    monkeypatch.setattr("sys.argv", [])
+    with pytest.raises(SystemExit, match="2"):
+        experiments.run("production", [argument])
+    assert error in capsys.readouterr().err
+
+
+@pytest.mark.parametrize(
+    ("tried", "passed", "ending"),
+    [
+        ([100], 0, "it fails at 100 ms."),
+        ([100, 500], 100, "it stays up at 100 ms and fails at 500 ms."),
+        ([100, 500], 500, "it stays up at 500 ms, the longest delay tried."),
+    ],
+)
+def test_the_control_planes_result_names_only_delays_that_were_tried(tried, passed, ending):
+    run = Run("etcd", None, None, dict.fromkeys(tried, ""), passed, is_up=passed == tried[-1])
+    assert result_in_words([run], 60).endswith(ending)
