@@ -149,7 +149,6 @@ def interruptible() -> Iterator[None]:
         _interrupted.append(True)
         raise KeyboardInterrupt
 
-    _interrupted.clear()
     before = {
         number: signal.signal(number, interrupt) for number in (signal.SIGINT, signal.SIGTERM)
     }
@@ -158,6 +157,7 @@ def interruptible() -> Iterator[None]:
     finally:
         for number, handler in before.items():
             signal.signal(number, handler)
+        _interrupted.clear()
 
 
 def end_if_interrupted() -> None:

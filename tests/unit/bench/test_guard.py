@@ -11,7 +11,15 @@ from pathlib import Path
 import psutil
 import pytest
 
-from bench.guard import Directory, Refused, clean, interruptible, leftovers, only_one
+from bench.guard import (
+    Directory,
+    Refused,
+    clean,
+    end_if_interrupted,
+    interruptible,
+    leftovers,
+    only_one,
+)
 
 
 def test_a_directory_that_was_left_is_refused_and_can_be_cleaned(tmp_path: Path) -> None:
@@ -56,3 +64,5 @@ def test_sigterm_ends_a_benchmark_as_ctrl_c_does() -> None:
     with pytest.raises(KeyboardInterrupt), interruptible():
         signal.raise_signal(signal.SIGTERM)
     assert signal.getsignal(signal.SIGTERM) == before
+    # A member that this process starts later is not interrupted.
+    end_if_interrupted()
