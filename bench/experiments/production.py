@@ -85,6 +85,15 @@ def _run_part(part: str, plan: Plan, output: Path | None) -> None:
         save_blocks(directory, "python -m bench production", blocks, is_tls=options.is_tls)
 
 
+def _try_part(part: str, plan: Plan, output: Path | None) -> bool:
+    try:
+        _run_part(part, plan, output)
+    except (ClusterFailed, DriverFailed) as error:
+        print(f"bench: {part} failed: {error}", file=sys.stderr)
+        return False
+    return True
+
+
 def main() -> int:
     """Run the parts, and print and save the results of each as soon as it ends."""
     parser = _parser()
@@ -95,11 +104,10 @@ def main() -> int:
         parser.error(str(error))
     try:
         with only_one(plan.options.runs_dir), interruptible():
-            for part in given.parts:
-                _run_part(part, plan, given.output)
-    except (Refused, ClusterFailed, DriverFailed) as error:
+            succeeded = [_try_part(part, plan, given.output) for part in given.parts]
+    except Refused as error:
         print(f"bench: {error}", file=sys.stderr)
         return 1
     except KeyboardInterrupt:
         return 130
-    return 0
+    return 0 if all(succeeded) else 1
