@@ -108,7 +108,8 @@ class Actor:
 
     def report(self, now: float) -> None:
         """Send the supervisor a heartbeat with this actor's state."""
-        self._next_report = now + REPORT_INTERVAL_SECONDS
+        # All actors report at multiples of the interval, so the supervisor handles several reports per wake-up.
+        self._next_report = now - now % REPORT_INTERVAL_SECONDS + REPORT_INTERVAL_SECONDS
         report = ActorReport(os.getpid(), self.is_ready, self.facts(), self.metrics(), self.state())
         is_due = now >= self._resend_at or report != self._reported
         if is_due and self.mailbox.send(SUPERVISOR, report):

@@ -35,9 +35,6 @@ _Inbox = Hello | Shutdown | ActorGone
 #: The decoder for the messages that this actor can receive.
 INBOX: Final = UnionDecoder(_Inbox)
 
-#: How often to poll the inbox, even if there is no activity on ZeroMQ's file descriptor.
-_POLL_SECONDS: Final = 0.25
-
 
 def neighbours(_config: Config, _instance: int) -> tuple[Address, ...]:
     """Return the actors that the peer-tls actor communicates with."""
@@ -82,8 +79,9 @@ class PeerTlsActor(Actor):
         while self.is_running:
             self._due.clear()
             self.run_once()
+            # Add a millisecond, because the event loop rounds its timers and may wake up early.
             with suppress(TimeoutError):
-                async with asyncio.timeout(_POLL_SECONDS):
+                async with asyncio.timeout(self.wait_seconds(self.clock.now()) + 0.001):
                     await self._due.wait()
 
     def handle(self, sender: Address, message: Message, now: float) -> None:

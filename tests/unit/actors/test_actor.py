@@ -95,6 +95,16 @@ def stage() -> Stage:
     return Stage()
 
 
+@pytest.mark.parametrize("started", [0.125, 0.375])
+def test_actors_report_together_whenever_they_started(stage: Stage, started: float) -> None:
+    stage.clock.advance(started)
+    stage.turn()
+    stage.reports()
+    stage.clock.advance(REPORT_INTERVAL_SECONDS - started)
+    stage.turn()
+    assert len(stage.reports()) == 1
+
+
 def test_a_new_neighbour_is_told_to_the_actor_once(stage: Stage) -> None:
     assert stage.turn() == [SUPERVISOR, RAFT]
     stage.supervisor.receive(10)
