@@ -1,4 +1,4 @@
-"""Starts, stops and kills a member's process, and ensures that it does not outlive the benchmark."""
+"""Starts, stops and kills a member of etcd or zetcd, for both the benchmarks and the tests."""
 
 from __future__ import annotations
 
@@ -6,9 +6,12 @@ import contextlib
 import os
 import signal
 import subprocess
+from collections.abc import Mapping, Sequence
 from dataclasses import dataclass
 from functools import partial
 from pathlib import Path
+
+import psutil
 
 from bench.guard import Directory, end_if_interrupted
 from bench.systems.slow_disk import SlowDisk
@@ -17,6 +20,75 @@ from zetcd.runtime.processes.process import die_with_parent
 #: How long to wait for a member to stop. This is longer than the drain timeout of either system.
 _STOP_SECONDS_MAX = 15.0
 _LOG_TAIL_MAX = 2000
+
+
+def founder_flags(
+    name: str, peer_urls: Mapping[str, str], client_url: str, *, listen_url: str = ""
+) -> list[str]:
+    """Return the flags with which ``etcd`` or ``zetcd etcd`` runs as one of the founders in ``peer_urls``.
+
+    The member advertises ``client_url``. It also listens there, unless ``listen_url`` is given.
+    """
+    return [
+        *("--name", name),
+        *("--initial-advertise-peer-urls", peer_urls[name]),
+        *("--listen-peer-urls", peer_urls[name]),
+        *("--listen-client-urls", listen_url or client_url),
+        *("--advertise-client-urls", client_url),
+        *("--initial-cluster", ",".join(f"{each}={url}" for each, url in peer_urls.items())),
+    ]
+
+
+class MemberProcess(subprocess.Popen[bytes]):
+    """One run of a member. Leaving a ``with`` block kills it."""
+
+    def __init__(
+        self,
+        command: Sequence[str | Path],
+        log: Path | None = None,
+        *,
+        environment: Mapping[str, str] | None = None,
+        directory: Path | None = None,
+        dies_with_thread: bool = False,
+    ) -> None:
+        """Start the member in a new session, so that only the caller receives Ctrl-C.
+
+        Args:
+            command: the program and its arguments.
+            log: the file to which the output is appended. The default is the caller's output.
+            environment: all of the member's variables. The default is the caller's environment, which selects the
+                build and the crash log.
+            directory: the working directory.
+            dies_with_thread: whether the kernel kills the member when the calling thread exits. This runs Python
+                between fork and exec, which is unsafe in a process that uses grpcio, such as pytest.
+        """
+        with log.open("ab") if log else contextlib.nullcontext() as output:
+            super().__init__(
+                [str(each) for each in command],
+                cwd=directory,
+                env=environment,
+                stdin=subprocess.DEVNULL,
+                stdout=output,
+                stderr=output,
+                start_new_session=True,
+                preexec_fn=partial(die_with_parent, os.getpid()) if dies_with_thread else None,
+            )
+
+    def __exit__(self, *_: object) -> None:
+        self.end(signal.SIGKILL)
+
+    def end(self, number: signal.Signals, seconds_max: float | None = None) -> int:
+        """Send a signal to the top-level process only, wait for it to exit, and return its exit code."""
+        self.send_signal(number)
+        return self.wait(seconds_max)
+
+    def tree(self) -> list[psutil.Process]:
+        """Return the process and its descendants, or an empty list if it is gone."""
+        try:
+            own = psutil.Process(self.pid)
+            return [own, *own.children(recursive=True)]
+        except psutil.NoSuchProcess:
+            return []
 
 
 @dataclass(frozen=True)
@@ -34,13 +106,13 @@ class MemberPlan:
 
 
 class Member:
-    """A member process that can be started and stopped."""
+    """A member that can be started repeatedly, and that does not outlive the benchmark."""
 
     def __init__(self, plan: MemberPlan, directory: Directory) -> None:
         """Set up the member without starting it."""
         self.plan = plan
         self._directory = directory
-        self._process: subprocess.Popen[bytes] | None = None
+        self._process: MemberProcess | None = None
         self._is_asked = False
         #: To delay the member's fdatasync calls, set this before starting the member.
         self.disk: SlowDisk | None = None
@@ -53,18 +125,11 @@ class Member:
         return self._process.pid if self._process is not None else 0
 
     def start(self) -> None:
-        """Start the member in a new session, so that only the benchmark receives Ctrl-C."""
+        """Start the member without waiting for it to serve."""
         assert self._process is None, f"{self.plan.name} runs already"
         before = self.disk.command() if self.disk is not None else []
-        with self.log.open("ab") as log:
-            self._process = subprocess.Popen(
-                [*before, *self.plan.command],
-                stdin=subprocess.DEVNULL,
-                stdout=log,
-                stderr=log,
-                start_new_session=True,
-                preexec_fn=partial(die_with_parent, os.getpid()),  # noqa: PLW1509 - one thread
-            )
+        command = [*before, *self.plan.command]
+        self._process = MemberProcess(command, self.log, dies_with_thread=True)
         self._directory.remember(self._process.pid)
         end_if_interrupted()
 

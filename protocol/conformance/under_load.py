@@ -7,7 +7,6 @@ from __future__ import annotations
 
 import asyncio
 import contextlib
-import subprocess
 import tempfile
 from collections.abc import Iterator, Sequence
 from pathlib import Path
@@ -15,6 +14,7 @@ from typing import Any, Final, NamedTuple
 
 import psutil
 
+from bench.systems.member import MemberProcess, founder_flags
 from bench.systems.network import Machine, Network
 from protocol.conformance.driver import Driver
 from protocol.conformance.matrix import built
@@ -52,20 +52,14 @@ def _zetcd(directory: Path, machines: list[Machine]) -> Iterator[list[Member]]:
 
 @contextlib.contextmanager
 def _etcd(program: str, directory: Path, machines: list[Machine]) -> Iterator[list[Member]]:
-    everyone = ",".join(f"{each.address}=http://{each.address}:2380" for each in machines)
+    peer_urls = {each.address: f"http://{each.address}:2380" for each in machines}
     with contextlib.ExitStack() as stack:
         members = []
-        log = stack.enter_context((directory / "log").open("wb"))
         for machine in machines:
-            url, peer = (f"http://{machine.address}:{port}" for port in (2379, 2380))
-            command = [
-                *(*machine.prefix, program, "--name", machine.address, "--log-level", "fatal"),
-                *("--data-dir", str(directory / machine.address), "--initial-cluster", everyone),
-                *("--listen-client-urls", url, "--advertise-client-urls", url),
-                *("--listen-peer-urls", peer, "--initial-advertise-peer-urls", peer),
-            ]
-            process = stack.enter_context(subprocess.Popen(command, stderr=log))
-            stack.callback(process.kill)
+            url = f"http://{machine.address}:2379"
+            command = [*machine.prefix, program, *founder_flags(machine.address, peer_urls, url)]
+            command += ["--data-dir", str(directory / machine.address), "--log-level", "fatal"]
+            process = stack.enter_context(MemberProcess(command, directory / "log"))
             members.append(Member(machine, process.pid, {"http": url}))
         yield members
 

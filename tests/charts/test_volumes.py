@@ -15,6 +15,7 @@ import httpx2
 import psutil
 import pytest
 
+from bench.systems.member import MemberProcess
 from tests.charts.rendering import containers_of, pod_of, render
 from tests.compatibility.released import environment_of, is_in_history
 from tests.integration.cluster import has_ended, wait_until
@@ -74,15 +75,14 @@ class Pods:
         (self._directory / "next.toml").rename(self._directory / f"main-{number}.toml")
         found = containers_of(self._objects)[container]
         command = [self._local(each, number) for each in (*found["command"], *found["args"])]
-        with (self._directory / f"{container}-{number}.log").open("w") as log:
-            self._processes[number, container] = subprocess.Popen(
-                [*command, *more],
-                cwd=self.volume(number),
-                env=ENVIRONMENT | self.variables | {"POD_NAMESPACE": self.namespace},
-                stdout=log,
-                stderr=log,
-                start_new_session=True,
-            )
+        log = self._directory / f"{container}-{number}.log"
+        log.write_text("")
+        self._processes[number, container] = MemberProcess(
+            [*command, *more],
+            log,
+            environment=ENVIRONMENT | self.variables | {"POD_NAMESPACE": self.namespace},
+            directory=self.volume(number),
+        )
 
     def probe(self, number):
         """Run the startup probe once."""

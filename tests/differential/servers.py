@@ -3,13 +3,13 @@
 from __future__ import annotations
 
 import contextlib
-import subprocess
 from collections.abc import Iterator
 from pathlib import Path
 
 import grpc
 
 from bench.peers.build import build_program
+from bench.systems.member import MemberProcess, founder_flags
 from bench.systems.network import Machine
 from tests.certificates import Authority
 from tests.differential.peer import Peer
@@ -36,28 +36,17 @@ def started_etcd(
     client_url = f"{'https' if authority else 'http'}://{target}"
     issued = authority.issue("etcd", addresses=(host,)) if authority else None
     directory.mkdir(parents=True, exist_ok=True)
-    with (directory / "log").open("wb") as log:
-        process = subprocess.Popen(
-            [
-                *(machine.prefix if machine else ()),
-                *(program, "--name", NAME, "--data-dir", directory / "data"),
-                *("--listen-client-urls", client_url, "--advertise-client-urls", client_url),
-                *("--listen-peer-urls", peer_url, "--initial-advertise-peer-urls", peer_url),
-                *("--initial-cluster", f"{NAME}={peer_url}"),
-                *(("--cert-file", issued.certificate, "--key-file", issued.key) if issued else ()),
-                # The test only compares responses, so durability does not matter.
-                *("--unsafe-no-fsync", "--log-level", "warn"),
-            ],
-            stdin=subprocess.DEVNULL,
-            stdout=log,
-            stderr=log,
-        )
-    try:
+    command = [
+        *(machine.prefix if machine else ()),
+        *(program, "--data-dir", directory / "data"),
+        *founder_flags(NAME, {NAME: peer_url}, client_url),
+        *(("--cert-file", issued.certificate, "--key-file", issued.key) if issued else ()),
+        # The test only compares responses, so durability does not matter.
+        *("--unsafe-no-fsync", "--log-level", "warn"),
+    ]
+    with MemberProcess(command, directory / "log"):
         _wait_serving(target, authority)
         yield target
-    finally:
-        process.kill()
-        process.wait()
 
 
 @contextlib.contextmanager

@@ -11,10 +11,12 @@ import time
 from collections.abc import Iterator, Mapping, Sequence
 from pathlib import Path
 from types import TracebackType
-from typing import TYPE_CHECKING, Self
+from typing import Self
 
 import psutil
 
+from bench.systems.member import MemberProcess
+from bench.systems.network import Machine
 from tests.logs import drain_log_queue, whole_lines
 from tests.ports import free_ports
 from tests.waiting import wait_until
@@ -24,9 +26,6 @@ from zetcd.errors import Unhealthy, ZetcdError
 from zetcd.runtime.files.runtime_directory import remove_runtime_dir
 from zetcd.supervision.node_status import ActorStatus, NodeStatus
 from zetcd.supervision.status_query import query_status
-
-if TYPE_CHECKING:
-    from bench.systems.network import Machine
 
 #: Timeout, in seconds, for any condition that a test waits for.
 PATIENCE_SECONDS = 60.0
@@ -63,7 +62,7 @@ class Node:
         self.directory = directory
         self.client_port, self.peer_port, self.native_port = ports
         self.peer_scheme = "tcp"
-        self.process: subprocess.Popen[bytes] | None = None
+        self.process: MemberProcess | None = None
         #: Environment variables for the node's processes, in addition to those inherited from the tests.
         self.environment: Mapping[str, str] = {}
         #: Environment variables for every process on the node's machine, such as clock settings.
@@ -114,16 +113,14 @@ initial-cluster = "{initial_cluster}"
 
     def start(self) -> None:
         """Start the supervisor without waiting for it to become ready."""
+        self._supervise([sys.executable, "-m", "zetcd"], self.environment)
+
+    def _supervise(self, zetcd: Sequence[str], variables: Mapping[str, str]) -> None:
         assert self.process is None
-        with self.log_path.open("ab") as log, self.on_machine():
-            self.process = subprocess.Popen(
-                [sys.executable, "-m", "zetcd", "supervise", str(self.config_path)],
-                env={**os.environ, **self.machine_environment, **self.environment},
-                stdin=subprocess.DEVNULL,
-                stdout=log,
-                stderr=log,
-                start_new_session=True,
-            )
+        command = [*zetcd, "supervise", self.config_path]
+        environment = {**os.environ, **self.machine_environment, **variables}
+        with self.on_machine():
+            self.process = MemberProcess(command, self.log_path, environment=environment)
 
     def on_machine(self) -> contextlib.AbstractContextManager[None]:
         """Return a context manager inside which processes and sockets are created on the node's machine."""
@@ -145,18 +142,13 @@ initial-cluster = "{initial_cluster}"
     def processes(self) -> list[psutil.Process]:
         """Return the supervisor and all of its descendant processes."""
         assert self.process is not None
-        try:
-            supervisor = psutil.Process(self.process.pid)
-            return [supervisor, *supervisor.children(recursive=True)]
-        except psutil.NoSuchProcess:
-            return []
+        return self.process.tree()
 
     def kill(self) -> None:
         """Send SIGKILL to the supervisor and wait until all of the node's processes have exited."""
         assert self.process is not None
         processes = self.processes()
-        self.process.send_signal(signal.SIGKILL)
-        self.process.wait()
+        self.process.end(signal.SIGKILL)
         self.process = None
         self._assert_gone(processes)
 

@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import shlex
+import signal
 import subprocess
 import sys
 from contextlib import suppress
@@ -10,6 +11,7 @@ from contextlib import suppress
 import pytest
 from click.testing import CliRunner
 
+from bench.systems.member import MemberProcess
 from tests.integration.cluster import wait_until
 from tests.ports import free_base_port
 from zetcd.client import Client, ClientOptions
@@ -41,22 +43,20 @@ class Site:
         return result.output
 
     def start(self, name):
-        self.processes[name] = subprocess.Popen([*ZETCD, "supervise", f"{name}/config.toml"])
+        self.processes[name] = MemberProcess([*ZETCD, "supervise", f"{name}/config.toml"])
 
         def answers():
             # On a busy machine, a new member can time out before it gets a response. Restart it, as its systemd unit
             # would.
             if self.processes[name].poll() == ExitCode.JOIN:
-                self.processes[name] = subprocess.Popen(self.processes[name].args)
+                self.processes[name] = MemberProcess(self.processes[name].args)
             with suppress(ZetcdError), self.client(name) as client:
                 return client.health().writes == "work"
 
         wait_until(answers, f"{name} answers")
 
     def stop(self, name):
-        process = self.processes.pop(name)
-        process.terminate()
-        process.wait()
+        self.processes.pop(name).end(signal.SIGTERM)
 
     def join(self, name, options=""):
         assert "Delete" not in self.type(name, f"join a/join.secret {options}")

@@ -5,8 +5,8 @@ from __future__ import annotations
 import json
 import os
 import shutil
+import signal
 import subprocess
-import tempfile
 from collections.abc import Iterator
 from contextlib import contextmanager
 from pathlib import Path
@@ -15,6 +15,7 @@ from typing import Final
 import pytest
 
 from bench.peers.build import BuildUnavailable, build_program
+from bench.systems.member import MemberProcess, founder_flags
 from tests.integration.cluster import PATIENCE_SECONDS, Cluster, Node, wait_until
 from tests.integration.joining import join, new_node
 from tests.integration.snapshot_files import auth_buckets, make_member, output_of, zetcdutl
@@ -47,20 +48,11 @@ class Etcd:
     def running(self) -> Iterator[Etcd]:
         client = f"http://127.0.0.1:{self.client_port}"
         peer = f"http://127.0.0.1:{self.peer_port}"
-        command = [
-            self.programs["etcd"], "--data-dir", self.directory,
-            "--listen-client-urls", client, "--advertise-client-urls", client,
-            "--listen-peer-urls", peer, "--initial-advertise-peer-urls", peer,
-            "--initial-cluster", f"default={peer}", "--log-level", "error",
-        ]  # fmt: skip
-        with tempfile.TemporaryFile() as log:
-            process = subprocess.Popen([str(each) for each in command], stdout=log, stderr=log)
-            try:
-                wait_until(self.is_serving, "etcd serves", 2 * PATIENCE_SECONDS)
-                yield self
-            finally:
-                process.terminate()
-                process.wait(timeout=PATIENCE_SECONDS)
+        flags = [*founder_flags("default", {"default": peer}, client), "--log-level", "error"]
+        with MemberProcess([self.programs["etcd"], "--data-dir", self.directory, *flags]) as etcd:
+            wait_until(self.is_serving, "etcd serves", 2 * PATIENCE_SECONDS)
+            yield self
+            etcd.end(signal.SIGTERM, PATIENCE_SECONDS)
 
     def restore(self, file: Path) -> None:
         """Initialize the data directory from a snapshot file."""

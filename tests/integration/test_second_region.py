@@ -8,6 +8,7 @@ from pathlib import Path
 
 import pytest
 
+from bench.systems.member import MemberProcess
 from tests.integration import sites
 from tests.integration.cluster import wait_until
 from tests.manual.blocks import page_chapters
@@ -27,7 +28,7 @@ def line(title, beginning):
 
 def test_credentials_work_in_the_standby_after_a_promotion(site):
     def start(name, command):
-        site.processes[name] = subprocess.Popen([*sites.ZETCD, *command.split()])
+        site.processes[name] = MemberProcess([*sites.ZETCD, *command.split()])
 
     def run(command):
         subprocess.run([*sites.ZETCD, *command.split()], check=True)

@@ -12,6 +12,7 @@ from pathlib import Path
 
 import pytest
 
+from bench.systems.member import MemberProcess
 from tests.environment import build_variables
 from tests.integration.cluster import PATIENCE_SECONDS, Cluster, Node, has_ended, wait_until
 from tests.ports import free_ports, is_free
@@ -46,24 +47,15 @@ def test_without_a_file_a_single_node_runs_with_defaults(tmp_path: Path) -> None
     if not (is_free(2380) and is_free(2382)):
         pytest.skip("something listens on a default port, 2380 or 2382")
     log_path = tmp_path / "log"
-    with log_path.open("wb") as log:
-        process = subprocess.Popen(
-            [sys.executable, "-m", "zetcd", "supervise"],
-            cwd=tmp_path,
-            env=build_variables(),
-            stdin=subprocess.DEVNULL,
-            stdout=log,
-            stderr=log,
-        )
-    try:
+    command = [sys.executable, "-m", "zetcd", "supervise"]
+    with MemberProcess(
+        command, log_path, environment=build_variables(), directory=tmp_path
+    ) as process:
         wait_until(lambda: '"event": "ready"' in log_path.read_text(), "the ready line is logged")
         with Client(timeout=10.0) as client:
             assert client.put(b"k", b"v").header.revision == 2
             assert client.get(b"k").kvs[0].value == b"v"
-    finally:
-        process.terminate()
-        code = process.wait(PATIENCE_SECONDS)
-    assert code == 0, log_path.read_text()
+        assert process.end(signal.SIGTERM, PATIENCE_SECONDS) == 0, log_path.read_text()
     assert (tmp_path / "default.zetcd" / "wal").is_dir()
 
 

@@ -21,7 +21,7 @@ from typing import Final, Protocol
 from tests.mutants.mutant import ROOT, Mutant, Seeds, StaleEdit
 
 #: The directories and files to copy in order to run the simulator and the tests.
-_FOLDERS: Final = ("zetcd", "tests")
+_FOLDERS: Final = ("zetcd", "tests", "bench")
 _FILES: Final = ("pyproject.toml",)
 #: CPU time and wall-clock limits for a trial, in seconds. A mutant that only makes the code hang does not count as
 #: caught.

@@ -2,9 +2,7 @@
 
 from __future__ import annotations
 
-import os
 import random
-import subprocess
 import sys
 import time
 from collections.abc import Mapping, Sequence
@@ -98,18 +96,9 @@ class ArenaNode(SiteNode):
         super().write_config(initial_cluster, lines + extra)
 
     def start(self) -> None:
-        assert self.process is None
         programs = self._setting.programs
         zetcd = [str(programs / "zetcd")] if programs else [sys.executable, "-m", "zetcd"]
-        with self.log_path.open("ab") as log, self.on_machine():
-            self.process = subprocess.Popen(
-                [*self.prefix, *zetcd, "supervise", str(self.config_path)],
-                stdin=subprocess.DEVNULL,
-                stdout=log,
-                stderr=log,
-                start_new_session=True,
-                env={**os.environ, **self.machine_environment, **self._setting.environment},
-            )
+        self._supervise([*self.prefix, *zetcd], self._setting.environment)
 
     @property
     def has_ended(self) -> bool:

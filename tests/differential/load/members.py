@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 import contextlib
-import subprocess
+import signal
 import sys
 import urllib.request
 from collections.abc import Iterator
@@ -12,6 +12,7 @@ from pathlib import Path
 import psutil
 
 from bench.peers.build import build_program
+from bench.systems.member import MemberProcess, founder_flags
 from tests.integration.cluster import wait_until
 from tests.ports import free_ports
 
@@ -28,25 +29,16 @@ class Members:
         )
         self._directory = directory
         self.urls = [f"http://127.0.0.1:{port}" for port in free_ports(count)]
-        self._peer_urls = [f"http://127.0.0.1:{port}" for port in free_ports(count)]
-        self._processes: dict[int, subprocess.Popen[bytes]] = {}
+        self._peer_urls = {
+            f"m{each}": f"http://127.0.0.1:{port}" for each, port in enumerate(free_ports(count))
+        }
+        self._processes: dict[int, MemberProcess] = {}
 
     def start(self, number: int) -> None:
-        url, peer_url = self.urls[number], self._peer_urls[number]
-        cluster = ",".join(f"m{each}={url}" for each, url in enumerate(self._peer_urls))
-        with (self._directory / f"m{number}.log").open("ab") as log:
-            self._processes[number] = subprocess.Popen(
-                [
-                    *self._command,
-                    *("--name", f"m{number}", "--data-dir", self._directory / f"m{number}"),
-                    *("--listen-client-urls", url, "--advertise-client-urls", url),
-                    *("--listen-peer-urls", peer_url, "--initial-advertise-peer-urls", peer_url),
-                    *("--initial-cluster", cluster),
-                ],
-                stdin=subprocess.DEVNULL,
-                stdout=log,
-                stderr=log,
-            )
+        name = f"m{number}"
+        flags = founder_flags(name, self._peer_urls, self.urls[number])
+        command = [*self._command, *flags, "--data-dir", self._directory / name]
+        self._processes[number] = MemberProcess(command, self._directory / f"{name}.log")
 
     def wait_healthy(self) -> None:
         wait_until(lambda: all(map(_is_healthy, self.urls)), f"{self.urls} are healthy", 120)
@@ -54,19 +46,17 @@ class Members:
     def restart_in_turn(self) -> None:
         """Perform a graceful rolling restart. At least one member is the leader when it is restarted."""
         for number, process in list(self._processes.items()):
-            process.terminate()
-            process.wait()
+            process.end(signal.SIGTERM)
             self.start(number)
             self.wait_healthy()
 
     def memory_bytes(self) -> int:
         """Return the highest memory usage of any member, counting pages shared by its processes only once."""
-        return max(sum(map(_memory_bytes, _family(each.pid))) for each in self._processes.values())
+        return max(sum(map(_memory_bytes, each.tree())) for each in self._processes.values())
 
     def kill(self) -> None:
         for process in self._processes.values():
-            process.kill()
-            process.wait()
+            process.end(signal.SIGKILL)
 
 
 def _is_healthy(url: str) -> bool:
@@ -75,14 +65,6 @@ def _is_healthy(url: str) -> bool:
             return True
     except OSError:
         return False
-
-
-def _family(pid: int) -> list[psutil.Process]:
-    try:
-        process = psutil.Process(pid)
-        return [process, *process.children(recursive=True)]
-    except psutil.Error:
-        return []
 
 
 def _memory_bytes(process: psutil.Process) -> int:

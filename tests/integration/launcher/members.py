@@ -3,15 +3,14 @@
 from __future__ import annotations
 
 import signal
-import subprocess
 import sys
 from collections.abc import Mapping, Sequence
 from pathlib import Path
-from types import TracebackType
 from typing import Self
 
 import psutil
 
+from bench.systems.member import MemberProcess, founder_flags
 from tests.environment import build_variables
 from tests.integration.cluster import PATIENCE_SECONDS, has_ended, wait_until
 from tests.logs import json_lines
@@ -35,16 +34,12 @@ class Member:
         directory.mkdir(parents=True, exist_ok=True)
         self.directory = directory
         self._log_path = directory / "log"
-        with self._log_path.open("ab") as log:
-            self.process = subprocess.Popen(
-                [*prefix, sys.executable, "-m", *program, *arguments],
-                cwd=directory,
-                env={"PATH": "/usr/bin:/bin", **build_variables(), **(environment or {})},
-                stdin=subprocess.DEVNULL,
-                stdout=log,
-                stderr=log,
-                start_new_session=True,
-            )
+        self.process = MemberProcess(
+            [*prefix, sys.executable, "-m", *program, *arguments],
+            self._log_path,
+            environment={"PATH": "/usr/bin:/bin", **build_variables(), **(environment or {})},
+            directory=directory,
+        )
 
     def lines(self) -> list[dict[str, object]]:
         """Return the parsed log, asserting that every line is JSON in zap's format."""
@@ -66,28 +61,20 @@ class Member:
         wait_until(is_there, f"{message!r} in the log of {self.directory.name}")
 
     def processes(self) -> list[psutil.Process]:
-        own = psutil.Process(self.process.pid)
-        return [own, *own.children(recursive=True)]
+        return self.process.tree()
 
     def end(self, number: signal.Signals) -> int:
         """Send a signal to the top-level process only, and wait until it and all its descendants have exited."""
         processes = self.processes()
-        self.process.send_signal(number)
-        code = self.process.wait(PATIENCE_SECONDS)
+        code = self.process.end(number, PATIENCE_SECONDS)
         wait_until(lambda: all(map(has_ended, processes)), "no process is left behind")
         return code
 
     def __enter__(self) -> Self:
         return self
 
-    def __exit__(
-        self,
-        kind: type[BaseException] | None,
-        error: BaseException | None,
-        trace: TracebackType | None,
-    ) -> None:
-        self.process.kill()
-        self.process.wait()
+    def __exit__(self, *_: object) -> None:
+        self.process.end(signal.SIGKILL)
 
 
 def cluster_arguments(
@@ -95,22 +82,11 @@ def cluster_arguments(
 ) -> tuple[list[list[str]], list[str]]:
     """Return each member's flags, as given in etcd's clustering guide, and the members' client URLs."""
     ports = free_ports(2 * size)
-    peers = [f"{peer_scheme}://127.0.0.1:{port}" for port in ports[:size]]
+    peers = {f"infra{each}": f"{peer_scheme}://127.0.0.1:{ports[each]}" for each in range(size)}
     clients = [f"{scheme}://127.0.0.1:{port}" for port in ports[size:]]
-    founders = ",".join(f"infra{each}={url}" for each, url in enumerate(peers))
+    shared = ["--initial-cluster-token", "etcd-cluster-1", "--initial-cluster-state", "new", *extra]
     arguments = [
-        [
-            *("--name", f"infra{each}"),
-            *("--initial-advertise-peer-urls", peers[each]),
-            *("--listen-peer-urls", peers[each]),
-            *("--listen-client-urls", clients[each]),
-            *("--advertise-client-urls", clients[each]),
-            *("--initial-cluster-token", "etcd-cluster-1"),
-            *("--initial-cluster", founders),
-            *("--initial-cluster-state", "new"),
-            *extra,
-        ]
-        for each in range(size)
+        founder_flags(name, peers, url) + shared for name, url in zip(peers, clients, strict=True)
     ]
     return arguments, clients
 

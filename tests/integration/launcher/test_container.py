@@ -12,6 +12,7 @@ from urllib.parse import urlsplit
 import pytest
 
 from bench.peers.build import BuildUnavailable, build_program
+from bench.systems.member import MemberProcess
 from tests.integration.cluster import PATIENCE_SECONDS, wait_until
 from tests.integration.launcher.members import READY, Member, cluster_arguments
 from zetcd.client import Client
@@ -84,11 +85,8 @@ def etcd():
 
 def test_etcd_refuses_a_volume_whose_stale_files_were_deleted_as_documented(tmp_path, etcd):
     (arguments,), _ = cluster_arguments(size=1, extra=("--data-dir", "etcd"))
-    with subprocess.Popen([etcd, *arguments], cwd=tmp_path, stderr=subprocess.DEVNULL) as first:
-        try:
-            wait_until(lambda: any(tmp_path.glob("etcd/member/wal/*.wal")), "etcd has a log")
-        finally:
-            first.kill()
+    with MemberProcess([etcd, *arguments], directory=tmp_path):
+        wait_until(lambda: any(tmp_path.glob("etcd/member/wal/*.wal")), "etcd has a log")
     page = (ROOT / "docs/compose.md").read_text()
     (script,) = re.findall(r"sh -c 'cd /(etcd/member .*)'", page)
     subprocess.run(["sh", "-c", f"cd {script}"], cwd=tmp_path, check=True)

@@ -10,13 +10,14 @@ To override the pinned etcd version, set ``$ZETCD_TEST_ETCD`` to ``3.5``, ``3.6`
 from __future__ import annotations
 
 import os
-import subprocess
+import signal
 import sys
 from pathlib import Path
 
 import pytest
 
 from bench.peers.build import PROGRAMS, BuildUnavailable, build_program
+from bench.systems.member import MemberProcess, founder_flags
 from tests.certificates import Authority
 from tests.integration.cluster import PATIENCE_SECONDS, Cluster, wait_until
 from tests.logs import whole_lines
@@ -69,15 +70,11 @@ class Process:
     def run(self, *command):
         assert self.process is None
         self.log_path.parent.mkdir(parents=True, exist_ok=True)
-        with self.log_path.open("ab") as log:
-            self.process = subprocess.Popen(
-                [str(each) for each in command], stdin=subprocess.DEVNULL, stdout=log, stderr=log
-            )
+        self.process = MemberProcess(command, self.log_path)
 
     def kill(self):
         if self.process is not None:
-            self.process.kill()
-            self.process.wait()
+            self.process.end(signal.SIGKILL)
             self.process = None
 
     def log(self):
@@ -98,13 +95,11 @@ class EtcdMember(Process):
         self.is_hidden = False
 
     def start(self):
-        everyone = ",".join(f"{each.name}={each.peer_url}" for each in self.etcd.members)
+        peer_urls = {each.name: each.peer_url for each in self.etcd.members}
+        listen_url = self.hidden_url if self.is_hidden else self.url
         self.run(
-            etcd_program(),
-            *("--name", self.name, "--data-dir", self.data_dir, "--initial-cluster", everyone),
-            *("--listen-client-urls", self.hidden_url if self.is_hidden else self.url),
-            *("--advertise-client-urls", self.url, "--listen-peer-urls", self.peer_url),
-            *("--initial-advertise-peer-urls", self.peer_url),
+            *(etcd_program(), "--data-dir", self.data_dir),
+            *founder_flags(self.name, peer_urls, self.url, listen_url=listen_url),
             *("--bcrypt-cost", "4", "--log-level", "warn", *self.etcd.flags),
         )
 

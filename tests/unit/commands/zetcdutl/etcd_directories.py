@@ -11,6 +11,7 @@ directory after etcd was restarted and stopped.
 
 from __future__ import annotations
 
+import os
 import shutil
 import subprocess
 import sys
@@ -18,6 +19,7 @@ import tarfile
 import tempfile
 from pathlib import Path
 
+from bench.systems.member import MemberProcess
 from tests.integration.cluster import wait_until
 
 RECORDED = Path(__file__).parents[3] / "testdata" / "etcd-directories.tar.xz"
@@ -50,17 +52,17 @@ def _ctl(number: int, *words: str) -> bool:
     return subprocess.run(command, check=False, capture_output=True).returncode == 0
 
 
-def _start(number: int, directory: Path, *more: str) -> subprocess.Popen[bytes]:
+def _start(number: int, directory: Path, *more: str) -> MemberProcess:
     url = f"http://127.44.18.{number}:2379"
     flags = [f"--{key}={value}" for key, value in kubeadm_settings(number).items()]
     flags += [f"--data-dir={directory}", f"--listen-client-urls={url}"]
     command = [f"{sys.argv[1]}/etcd", *flags, f"--advertise-client-urls={url}", *more]
-    process = subprocess.Popen(command, stderr=subprocess.DEVNULL)
+    process = MemberProcess(command, Path(os.devnull))
     wait_until(lambda: _ctl(number, "get", "health"), "etcd serves")
     return process
 
 
-def _stop(*processes: subprocess.Popen[bytes]) -> None:
+def _stop(*processes: MemberProcess) -> None:
     for each in processes:
         each.terminate()
         each.wait()
