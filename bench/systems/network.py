@@ -35,6 +35,7 @@ from functools import cache
 from typing import Final, ParamSpec, Self, TypeVar
 
 from bench.systems import router
+from bench.systems.namespaces import NetworkNamespace
 from bench.systems.router import Line
 
 __all__ = ["PERFECT", "Line", "Machine", "Network", "in_own_process", "network_missing"]
@@ -67,11 +68,11 @@ class Machine:
             self._namespace = os.open(_OWN_NAMESPACE, os.O_RDONLY)
             self.device = os.open("/dev/net/tun", os.O_RDWR | os.O_NONBLOCK)
             fcntl.ioctl(self.device, _TUNSETIFF, struct.pack("16sH22x", b"line", _IFF_TUN_NO_PI))
-            steps = ["link set lo up", "link set line txqueuelen 20000 up"]
-            steps += [f"address add {address}/24 dev line" for address in self.addresses]
-            subprocess.run(["ip", "-batch", "-"], input="\n".join(steps), text=True, check=True)
+        network = NetworkNamespace(f"/proc/{os.getpid()}/fd/{self._namespace}")
+        network.configure("link set line txqueuelen 20000")
+        network.bring_up("line", *self.addresses)
         #: A command prefix that runs the rest of the command line on this machine without changing the PID.
-        self.prefix = ("nsenter", f"--net=/proc/{os.getpid()}/fd/{self._namespace}")
+        self.prefix = network.prefix
 
     @contextlib.contextmanager
     def entered(self) -> Iterator[None]:

@@ -28,7 +28,7 @@ def test_postgresql_stays_primary(compose, engine, tmp_path):
 
     service.definition["image"] = engine.etcd
     service.up().wait_until_healthy()
-    network = ("nsenter", f"--target={engine.machine.pid()}", "--net")
+    network = engine.machine.network.prefix
     with running_patroni([f"{service.address}:2379"], log, _PATIENT, network):
         service.stop()
         service.definition["image"] = engine.zetcd

@@ -8,6 +8,7 @@ bridge, but have no other network access.
 from __future__ import annotations
 
 import os
+import shlex
 import shutil
 import signal
 import subprocess
@@ -16,6 +17,7 @@ from collections.abc import Iterator, Sequence
 from contextlib import contextmanager
 from pathlib import Path
 
+from bench.systems.namespaces import NetworkNamespace, as_init, on_machine
 from tests import crashes
 from tests.bounded import run_bounded
 
@@ -23,17 +25,18 @@ from tests.bounded import run_bounded
 BLOCK_SECONDS = 300
 #: The administrator's home directory. It contains only the settings that the manual creates.
 HOME = "/srv/administrator"
-_NAMESPACES = ("--mount", "--net", "--uts", "--ipc", "--pid", "--cgroup")
 _STAND_INS = {"systemctl": "systemctl.py", "journalctl": "systemctl.py", "scp": "scp.sh"}
 
-#: The boot script, which runs in the new namespaces and makes the overlay the root file system. Its final process reaps
-#: orphans, as init does.
-_BOOT = """
+#: The start of every boot script, which runs in the new namespaces.
+_MOUNT_OVERLAY = """
 set -eu
 mount --make-rprivate /
 mount -t overlay overlay -o "lowerdir=/,upperdir=$PWD/upper,workdir=$PWD/work" root
 cd root
 mount -t proc proc proc
+"""
+#: Makes the overlay the root file system. The final process reaps orphans, as init does.
+_BOOT = """
 mount --rbind /dev dev
 mount -t tmpfs tmpfs dev/shm
 mount -t tmpfs tmpfs run
@@ -56,11 +59,16 @@ class Machine:
 
     def __init__(self, name: str, directory: Path) -> None:
         """Boot the machine, storing its files under ``directory``."""
+        self._boot(name, directory, _BOOT)
+        crashes.follow(self.log)
+
+    def _boot(self, name: str, directory: Path, script: str, prefix: Sequence[str] = ()) -> None:
+        """Run ``script`` as the init process, and wait until it prints that it is ready."""
         self.name = name
         for part in ("upper", "work", "root"):
             (directory / part).mkdir(parents=True)
         self._holder = subprocess.Popen(
-            ["unshare", *_NAMESPACES, "--fork", "--kill-child=KILL", "bash", "-c", _BOOT],
+            [*prefix, *as_init(), "bash", "-c", _MOUNT_OVERLAY + script],
             cwd=directory,
             env=os.environ | {"NAME": name, "HOME": HOME},
             stdin=subprocess.DEVNULL,
@@ -72,11 +80,16 @@ class Machine:
         children = Path(f"/proc/{self._holder.pid}/task/{self._holder.pid}/children").read_text()
         #: The host pid of the machine's init process.
         self.pid = int(children)
-        crashes.follow(self.log)
+        self.network = NetworkNamespace.of(self.pid)
+
+    def plug_into(self, switch: Machine, address: str, bridge: str = "lan") -> None:
+        """Connect this machine to a bridge on another machine."""
+        self.network.plug_into(switch.network, device="lan", bridge=bridge, port=f"to{self.pid}")
+        self.network.bring_up("lan", address)
 
     def _shell(self, script: str, user: str) -> list[str]:
         """Return the command that runs ``script`` in a login shell as ``user``."""
-        entering = ["nsenter", f"--target={self.pid}", "--all", "--root", "--wd"]
+        entering = [*on_machine(self.pid), "--root", "--wd"]
         if user != "root":
             entering += ["setpriv", f"--reuid={user}", f"--regid={user}", "--init-groups"]
         shell = [
@@ -122,7 +135,7 @@ class Machine:
         """Yield a wrapper that runs the host program at ``path`` in this machine's network namespace."""
         with tempfile.TemporaryDirectory() as directory:
             wrapper = Path(directory, "program")
-            wrapper.write_text(f'#!/bin/sh\nexec nsenter --target={self.pid} --net {path} "$@"\n')
+            wrapper.write_text(f'#!/bin/sh\nexec {shlex.join(self.network.prefix)} {path} "$@"\n')
             wrapper.chmod(0o755)
             yield wrapper
 
@@ -188,23 +201,11 @@ def machines(names: Sequence[str], directory: Path) -> Iterator[dict[str, Machin
 
 def _join(booted: Sequence[Machine]) -> None:
     """Connect the machines through a bridge on the first one. Machine n gets the address 10.0.0.n."""
-    first = booted[0]
-    script = [
-        "ip link add lan type bridge",
-        "ip link set lan up",
-        "ip addr add 10.0.0.1/24 dev lan",
-    ]
-    for number, machine in enumerate(booted[1:], start=2):
-        script += [
-            f"ip link add to{number} type veth peer name lan netns /proc/{machine.pid}/ns/net",
-            f"ip link set to{number} master lan up",
-        ]
-    # Enter the first machine's network namespace, but keep using host pids.
-    entering = ["nsenter", f"--target={first.pid}", "--net", "bash", "-euc", "\n".join(script)]
-    code, said = run_bounded(entering, Path("/"), 30)
-    assert code == 0, said
-    for number, machine in enumerate(booted[1:], start=2):
-        machine.run(f"ip addr add 10.0.0.{number}/24 dev lan; ip link set lan up")
+    first, *others = booted
+    first.network.configure("link add lan type bridge")
+    first.network.bring_up("lan", "10.0.0.1")
+    for number, machine in enumerate(others, start=2):
+        machine.plug_into(first, f"10.0.0.{number}")
 
 
 def _furnish(machine: Machine, names: Sequence[str]) -> None:

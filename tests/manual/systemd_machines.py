@@ -7,20 +7,15 @@ anything outside the machine.
 from __future__ import annotations
 
 import os
-import subprocess
 from pathlib import Path
 
+from bench.systems.namespaces import in_cgroups
 from tests import crashes
 from tests.integration.cluster import wait_until
-from tests.manual.machines import HOME, Machine, why_not
+from tests.manual.machines import Machine, why_not
 
 _SYSTEMD = Path("/lib/systemd/systemd")
 _BOOT = f"""
-set -eu
-mount --make-rprivate /
-mount -t overlay overlay -o "lowerdir=/,upperdir=$PWD/upper,workdir=$PWD/work" root
-cd root
-mount -t proc proc proc
 mount --bind -o ro proc/sys proc/sys
 mount -t sysfs -o ro sysfs sys
 mount -t cgroup2 cgroup2 sys/fs/cgroup
@@ -62,26 +57,11 @@ class SystemdMachine(Machine):
     """A systemd machine whose /opt/zetcd is the ``installation`` directory, shared with the other machines."""
 
     def __init__(self, name: str, directory: Path, installation: Path) -> None:
-        self.name = name
-        for part in ("upper", "work", "root"):
-            (directory / part).mkdir(parents=True)
         self._group = _own_group() / f"zetcd-test-{directory.name}"
         self._group.mkdir()
-        enter = (
-            'echo $$ >"$0/cgroup.procs" && exec unshare -mnuipC --fork --kill-child bash -c "$1"'
-        )
-        self._holder = subprocess.Popen(
-            ["bash", "-c", enter, self._group, _BOOT],
-            cwd=directory,
-            env=os.environ | {"NAME": name, "HOME": HOME, "INSTALLATION": str(installation)},
-            stdin=subprocess.DEVNULL,
-            stdout=subprocess.PIPE,
-            text=True,
-        )
+        prefix = [*in_cgroups([self._group]), "env", f"INSTALLATION={installation}"]
         try:
-            assert self._holder.stdout.readline() == "ready\n", "the machine does not boot"
-            holder = self._holder.pid
-            self.pid = int(Path(f"/proc/{holder}/task/{holder}/children").read_text())
+            self._boot(name, directory, _BOOT, prefix)
             probe = "test -d /run/systemd/system && systemctl is-active default.target"
             wait_until(lambda: self.type(probe)[0] == 0, "systemd has started")
         except BaseException:
@@ -93,15 +73,6 @@ class SystemdMachine(Machine):
 
     def log(self) -> str:
         return self.type("journalctl --output cat")[1]
-
-    def plug_into(self, switch: Machine, address: str, bridge: str = "lan") -> None:
-        """Connect this machine to a bridge on another machine."""
-        script = f"""
-ip link add to{self.pid} type veth peer name lan netns /proc/{self.pid}/ns/net
-ip link set to{self.pid} master {bridge} up"""
-        entering = ["nsenter", f"--target={switch.pid}", "--net"]
-        subprocess.run([*entering, "bash", "-euc", script], check=True)
-        self.run(f"ip addr add {address}/24 dev lan; ip link set lan up")
 
     def power_off(self) -> None:
         super().power_off()

@@ -11,6 +11,7 @@ import subprocess
 import sys
 from pathlib import Path
 
+from bench.systems.namespaces import NetworkNamespace
 from tests.kubernetes.rig import settings
 from tests.kubernetes.rig.cgroups import CONTROLLERS, own_cgroups
 from tests.kubernetes.rig.downloads import download, locked
@@ -222,7 +223,7 @@ class Rig:
         path = f"{self._downloads}/tools/bin:{Path(sys.executable).parent}:{os.environ['PATH']}"
         homes = (f"HELM_{each}_HOME={self.directory}/helm" for each in ("CACHE", "CONFIG", "DATA"))
         return [
-            *("nsenter", f"--target={pid}", "--net", "unshare", "--mount"),
+            *(*NetworkNamespace.of(pid).prefix, "unshare", "--mount"),
             *("sh", "-ec", _WITH_NAMES, f"{self.directory}/resolv.conf", "env", f"PATH={path}"),
             *(f"KUBECONFIG={self.directory}/admin.conf", f"KUBECACHEDIR={self.directory}/kubectl"),
             *homes,

@@ -14,6 +14,7 @@ import uuid
 from contextlib import suppress
 from pathlib import Path
 
+from bench.systems.namespaces import NetworkNamespace, as_init, in_cgroups, on_machine
 from tests import crashes
 from tests.kubernetes.rig.cgroups import make_cgroup, own_cgroups, remove_cgroup
 from tests.kubernetes.rig.programs import run
@@ -21,8 +22,6 @@ from tests.kubernetes.rig.waiting import until
 
 _FIRST_PROCESS = Path(__file__).with_name("first_process.py")
 _ENVIRONMENT = ("env", "-i", "HOME=/root", "PATH=/usr/sbin:/usr/bin:/sbin:/bin:/tools/bin")
-#: A script that joins the cgroups listed before "--" and then runs the remaining arguments as a command.
-_JOIN = 'while [ "$1" != -- ]; do echo $$ > "$1/cgroup.procs"; shift; done; shift; exec "$@"'
 #: Kills a machine when the thread that started it exits or is killed.
 _DIE_WITH_PARENT = ("setpriv", "--pdeathsig", "KILL")
 
@@ -84,6 +83,10 @@ class Machine:
                     return pid
         return None
 
+    @property
+    def network(self):
+        return NetworkNamespace.of(self.pid())
+
     def run(self, *command, **options):
         return run(*self.entered(*command), **options)
 
@@ -106,8 +109,7 @@ class Machine:
         """Return the command line that runs ``command`` on this machine."""
         pid = self.pid()
         assert pid, f"{self.name} does not run"
-        spaces = ("--mount", "--uts", "--ipc", "--net", "--pid", "--cgroup")
-        return self._in_cgroups(["nsenter", f"--target={pid}", *spaces, *_ENVIRONMENT, *command])
+        return self._in_cgroups([*on_machine(pid), *_ENVIRONMENT, *command])
 
     def _start_command(self, command, binds, *, has_network):
         for part in ("upper/etc", "work", "lib"):
@@ -130,9 +132,8 @@ class Machine:
             "has_network": has_network,
             "command": command,
         }
-        spaces = ("--mount", "--uts", "--ipc", "--pid", "--cgroup", *["--net"] * has_network)
         first = (sys.executable, "-I", _FIRST_PROCESS, json.dumps(plan, default=str))
-        return ["unshare", *spaces, "--fork", "--kill-child", *_ENVIRONMENT, *first]
+        return [*as_init(has_network=has_network), *_ENVIRONMENT, *first]
 
     def _log(self, name):
         return self.disk.parent / f"{self.name}-{name}.log"
@@ -150,7 +151,7 @@ class Machine:
         return json.loads(file.read_text()) if file.exists() else {}
 
     def _in_cgroups(self, command):
-        return ["sh", "-ec", _JOIN, "sh", *self._cgroups().values(), "--", *map(str, command)]
+        return [*in_cgroups(self._cgroups().values()), *map(str, command)]
 
     def _pids(self):
         """Return the machine's pids, excluding container processes, which are in nested cgroups."""

@@ -3,8 +3,6 @@
 The ``lan`` machine hosts the bridge and the DNS server. Tests run their programs in its network namespace.
 """
 
-from tests.kubernetes.rig.programs import run
-
 #: The last byte of each machine's IP address. It is also the third byte of the addresses of that machine's pods.
 _NUMBERS = {
     "lan": 1,
@@ -27,21 +25,17 @@ def plug_in(machine, lan):
     """Configure the address and routes of a newly booted machine."""
     name = machine.name
     if name == lan.name:
-        lan.run("ip", "link", "add", "eth0", "address", "02:00:00:00:00:01", "type", "bridge")
+        lan.network.configure("link add eth0 address 02:00:00:00:00:01 type bridge")
     else:
         # The link from the machine's previous boot may still exist.
         lan.run("ip", "link", "delete", name, check=False)
-        pair = ("type", "veth", "peer", "name", "eth0", "netns", machine.pid())
-        run("nsenter", f"--target={lan.pid()}", "--net", "ip", "link", "add", name, *pair)
-        lan.run("ip", "link", "set", name, "master", "eth0", "up")
-    commands = [
-        "link set lo up",
-        # Use the same MAC address on every boot. Otherwise, the other machines would keep sending to the old address
-        # for a while.
-        f"link set eth0 address 02:00:00:00:00:{_NUMBERS[name]:02x} up",
-        f"address add {address_of(name)}/24 dev eth0",
+        machine.network.plug_into(lan.network, device="eth0", bridge="eth0", port=name)
+    # Use the same MAC address on every boot. Otherwise, the other machines would keep sending to the old address for a
+    # while.
+    machine.network.configure(f"link set eth0 address 02:00:00:00:00:{_NUMBERS[name]:02x}")
+    machine.network.bring_up("eth0", address_of(name))
+    machine.network.configure(
         f"route add {SERVICES} dev eth0",
         *(f"route add {pods_of(each)} via {address_of(each)}" for each in _NUMBERS if each != name),
-    ]
-    machine.run("ip", "-batch", "-", stdin="\n".join(commands))
+    )
     machine.write("/proc/sys/net/ipv4/ip_forward", "1")
