@@ -1,6 +1,6 @@
 """Checks that the documentation and code use standard terminology, as defined in docs/glossary.md.
 
-This module lists only words that are wrong in every context. In zetcd/, the check covers file names, identifiers,
+This module lists only former names of the glossary's terms. In zetcd/, the check covers file names, identifiers,
 strings, docstrings and comments. Names that are public or persisted cannot change, and are listed in `KEPT`. Run
 ``python -m tests.tidy.test_words [PATH...]`` to print the findings.
 """
@@ -16,39 +16,23 @@ from pathlib import Path
 import pytest
 
 ROOT = Path(__file__).parents[2]
-#: Maps each banned pattern to suggested replacements.
+#: Maps each former name to the glossary's term.
 REPLACED = {
-    r"mend(s|ed|ing)?": "fix, repair",
     r"full cop(y|ies)": "base backup",
     r"mute": "recovering",
-    r"(token|lease)s? (ha(s|ve) )?(not )?(end|ends|ended)|ends? by (itself|themselves)": "expire",
-    r"crowding": "CPU pressure",
+    r"(token|lease)s? (ha(s|ve) )?(not )?(end|ends|ended)": "expire",
     r"long work": "background work",
-    r"looks? again": "check, poll, refresh",
-    r"rights|the right to": "permissions",
-    r"in clear|clear text": "unencrypted",
-    r"octets?": "bytes",
-    r"anew": "again",
-    r"(go|goes|going|went) on(?! (the|a|an|to the) )": "continue, resume",
-    r"sightings?": "timestamps",
-    r"essays?": "package overview",
-    r"he|him|his|somebody": "the user, the caller",
-    r"(?<!and )so many|for so long": "this many, for this time",
 }
 #: These words are banned only in the code, where they were once used as jargon. The documentation may use them in their
 #: ordinary sense.
 REPLACED_IN_CODE = REPLACED | {
     r"figures?(?! \d)": "metric",
-    r"pieces?": "segment, chunk",
+    r"pieces?": "archive segment",
     r"life": "log id",
-    r"judg(e[sd]?|ing|e?ments?)": "authorize, assess, decide",
-    r"(a|one|two|the|each|first|last|next|later|earlier) looks?": "check, poll",
-    r"doubt(s|ed|ful)?": "deferred check, unknown outcome",
-    r"complaints?": "warning, rate-limited log",
-    r"remarks?": "warning",
-    r"gathering": "batching",
+    r"judg(e[sd]?|ing|e?ments?)": "authorize",
+    r"mend(s|ed|ing)?": "repair",
+    r"rights": "permission",
 }
-REPLACED_IN_NAMES = REPLACED_IN_CODE | {r"look(s|ed|ing)?(?! up)": "check, poll, reload"}
 #: Names that cannot change because they are public or persisted. In prose, they must be formatted as code.
 KEPT = {
     # Released names in zetcd/compat/names.py.
@@ -76,7 +60,7 @@ class Words:
             yield f'{line}: "{words}" -> {self._instead[int(found.lastgroup[1:])]}'
 
 
-_IN_PAGES, _IN_CODE, _IN_NAMES = map(Words, (REPLACED, REPLACED_IN_CODE, REPLACED_IN_NAMES))
+_IN_PAGES, _IN_CODE = Words(REPLACED), Words(REPLACED_IN_CODE)
 #: Matches code blocks, inline code and link targets.
 _NOT_PROSE = re.compile(r"^ *```.*?^ *```$|`[^`\n]*`|\]\([^)]*\)", re.MULTILINE | re.DOTALL)
 _PAGES = (
@@ -115,7 +99,7 @@ def in_page(page: str) -> list[str]:
 @cache
 def in_name(name: str) -> list[str]:
     words = " ".join(_WORD_OF_NAME.findall(name))
-    return [each.removeprefix("1: ") for each in _IN_NAMES.found_in(words)]
+    return [each.removeprefix("1: ") for each in _IN_CODE.found_in(words)]
 
 
 def in_source(source: str) -> list[str]:
@@ -147,6 +131,11 @@ def test_no_page_or_source_has_a_replaced_word() -> None:
     assert not found, "\n".join(found)
 
 
+def test_each_replacement_is_a_term_of_the_glossary() -> None:
+    rows = re.findall(r"^\| (.+?) \|", (ROOT / "docs/glossary.md").read_text(), re.MULTILINE)
+    assert set(REPLACED_IN_CODE.values()) <= {term for row in rows for term in row.split(", ")}
+
+
 def test_each_kept_name_is_in_use_and_would_be_refused() -> None:
     source = "".join(path.read_text() for path in files() if path.is_relative_to(ROOT / "zetcd"))
     assert [name for name in sorted(KEPT) if name not in source or not in_name(name)] == []
@@ -156,16 +145,16 @@ def test_each_kept_name_is_in_use_and_would_be_refused() -> None:
     ("source", "expected"),
     [
         ('raise Refused(f"mend {file}")', ['1: "mend"']),
-        ('def run():\n    """Write it\n    anew."""', ['3: "anew"']),
-        ("x = 1\n#: Waits for so\n#: many seconds.", ['2: "so many"']),
-        ("def _go_on(self): ...", ['_go_on: "go on"']),
+        ('def run():\n    """Write a\n    piece."""', ['3: "piece"']),
+        ("x = 1\n#: Writes a full\n#: copy.", ['2: "full copy"']),
+        ("def _long_work(self): ...", ['_long_work: "long work"']),
         ("class LifeRecord: ...", ['LifeRecord: "Life"']),
-        ("_LOOK_SECONDS = 1", ['_LOOK_SECONDS: "LOOK"']),
+        ("_MUTE_SECONDS = 1", ['_MUTE_SECONDS: "MUTE"']),
         ("# See `judge_tail`.", ['judge_tail: "judge"']),
         ("# The life of a log.", ['1: "life"']),
         ("# See `Life.id`.\nlog.warning(event, mend=advice, a=listing.pieces)", []),
         ('fields = {"mute": 1, "hint": "amend the file"}', []),
-        ("look_up(header, lookups)  # Looks at the head.", []),
+        ("go_on()  # Somebody looks again, and starts anew.", []),
     ],
 )
 def test_names_and_text_of_a_source_are_checked(source: str, expected: list[str]) -> None:
