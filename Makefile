@@ -98,7 +98,7 @@ CODE   := hatch_build.py zetcd tests tools protocol clients examples $(if $(wild
 
 .PHONY: help
 help:
-	@sed -nE -e 's/^##@ (.*)/\n\1/p' -e 's/^([a-z-]+):.*## /  \1\t/p' $(MAKEFILE_LIST) | expand -t 20
+	@sed -nE -e 's/^##@ (.*)/\n\1/p' -e 's/^([a-z0-9-]+):.*## /  \1\t/p' $(MAKEFILE_LIST) | expand -t 20
 
 ##@ Use
 

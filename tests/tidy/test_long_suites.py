@@ -20,7 +20,7 @@ def run(*command, folder=ROOT, **variables):
 
 def test_the_nightly_matrix_lists_targets_and_includes_the_simulator():
     suites = json.loads(run("make", "long-suites").stdout)
-    targets = re.findall(r"^([\w-]+):.*## ", (ROOT / "Makefile").read_text(), re.MULTILINE)
+    targets = re.findall(r"^  ([\w-]+) ", run("make", "help").stdout, re.MULTILINE)
     assert {each.partition(":")[0] for each in suites} <= set(targets)
     assert {"sim", "sim:REPAIR=1", "test-overlapping"} <= set(suites)
 
