@@ -23,6 +23,11 @@ _LOGGED = re.compile(
 )
 #: Tests and the supervisor end actors with these signals.
 _KILLED = r"died of SIG(KILL|TERM|INT|HUP)"
+#: LMDB trusts its file, so a damaged or truncated page can end any process that reads it. The pattern matches both the
+#: report and the log lines of such a crash.
+DAMAGED_STORE = (
+    r"died.*SIG(SEGV|BUS|ABRT|FPE)|Fatal Python error: (Segmentation|Bus|Aborted|Floating)"
+)
 
 _expected = []
 #: Maps each function that returns a log to the crash lines that have already been found in it.

@@ -4,6 +4,7 @@ from datetime import datetime
 
 import pytest
 
+from tests import crashes
 from tests.kubernetes.operator.managed import NEXT_VERSION, install_chart
 from tests.kubernetes.operator.steps import started
 from tests.kubernetes.operator.witness import is_ending, mark
@@ -24,6 +25,7 @@ def seconds_until_served(pod):
 def test_a_member_repairs_its_store_in_its_pod_and_on_its_volume(main, writer):
     client = started(main, writer)
     pods, members = main.uids(), main.members()
+    crashes.expect(crashes.DAMAGED_STORE)
     zero = 'dd if=/dev/zero of="$(ls /dev/shm/zetcd-store-*/db/data.mdb)" bs=4096 seek=2 count=2000'
     main.kubectl("exec", "main-1", "--", "sh", "-c", f"{zero} conv=notrunc")
     report = ("exec", "main-0", "--", "sh", "-c", "zetcdctl status || true")

@@ -214,8 +214,7 @@ class BitRot(Fault):
         return facts.get("checksums") == "true" and is_encrypted and is_alone
 
     def inject(self, stage: Stage) -> None:
-        # LMDB trusts its file, so a damaged or truncated page can end any process that reads it.
-        crashes.expect("died of SIG(SEGV|BUS|ABRT|FPE)")
+        crashes.expect(crashes.DAMAGED_STORE)
         if self._begins_with_index:
             found = self._round(stage, stage.arena.arena_leader(), "running", harm_index, 0)
             stage.expect(found == ["store"], f"a flipped bit in the index was found as {found}")
