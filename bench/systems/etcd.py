@@ -7,7 +7,7 @@ from pathlib import Path
 from bench import tls
 from bench.guard import Directory
 from bench.systems.cluster import MEMBERS, Cluster
-from bench.systems.member import MemberPlan
+from bench.systems.member import MemberPlan, founder_flags
 
 PORTS_PER_MEMBER = 10
 #: etcd rejects writes that exceed its quota, and the large keyspace scenario needs more than the default 2 GiB.
@@ -31,23 +31,15 @@ def etcd_cluster(
     def url(number: int, offset: int, base: int = base_port) -> str:
         return tls.url_of(tls.endpoint_at(base + PORTS_PER_MEMBER * number + offset, is_tls=is_tls))
 
-    everyone = ",".join(f"etcd{number}={url(number, 1)}" for number in range(members))
+    peer_urls = {f"etcd{number}": url(number, 1) for number in range(members)}
     plans = []
-    for number in range(members):
-        name = f"etcd{number}"
+    for number, name in enumerate(peer_urls):
         data_dir = directory.path / name / "data"
         data_dir.parent.mkdir(exist_ok=True)
+        advertised = url(number, 0, advertised_port or base_port)
         command = (
-            *(str(program), "--name", name, "--data-dir", str(data_dir)),
-            *("--listen-client-urls", url(number, 0)),
-            *("--advertise-client-urls", url(number, 0, advertised_port or base_port)),
-            *(
-                "--listen-peer-urls",
-                url(number, 1),
-                "--initial-advertise-peer-urls",
-                url(number, 1),
-            ),
-            *("--initial-cluster", everyone, "--initial-cluster-state", "new"),
+            *(str(program), "--data-dir", str(data_dir), "--initial-cluster-state", "new"),
+            *founder_flags(name, peer_urls, advertised, listen_url=url(number, 0)),
             *("--heartbeat-interval", "100", "--election-timeout", "1000"),
             *("--quota-backend-bytes", str(_QUOTA_BYTES), "--log-level", "error"),
             *tls.member_flags(url(number, 0)),
