@@ -9,10 +9,11 @@ import fcntl
 import os
 import pwd
 import shlex
+import stat
 import subprocess
 import sys
 from collections.abc import Iterator, Mapping
-from contextlib import contextmanager
+from contextlib import contextmanager, suppress
 from dataclasses import dataclass
 from enum import IntEnum
 from pathlib import Path
@@ -140,6 +141,8 @@ class Host:
                 if readers is FileMode.MEMBER:
                     os.fchown(file.fileno(), 0, pwd.getpwnam(USER).pw_gid)
                 os.fchmod(file.fileno(), readers)
+            else:
+                _keep_access(path, file.fileno())
             file.write(data)
             file.flush()
             os.fsync(file.fileno())
@@ -267,6 +270,15 @@ class Host:
                 return
             process.kill()
         raise SetupError(f"{shown} timed out after {_COMMAND_SECONDS} s; check journalctl -e")
+
+
+def _keep_access(path: Path, replacement: int) -> None:
+    """Give a file's replacement the same owner and permissions. A symbolic link passes on neither."""
+    with suppress(FileNotFoundError, PermissionError):
+        found = path.lstat()
+        if stat.S_ISREG(found.st_mode):
+            os.fchown(replacement, found.st_uid, found.st_gid)
+            os.fchmod(replacement, found.st_mode & 0o666)
 
 
 def _output(*command: str) -> str:

@@ -19,7 +19,7 @@ from zetcd.commands.zetcdctl.member_profile import member_profile
 from zetcd.common.keys import authority
 from zetcd.setup import units
 from zetcd.setup.credentials import environment_text, renew_certificates, write_credentials
-from zetcd.setup.host import Host
+from zetcd.setup.host import FileMode, Host
 from zetcd.setup.report import SetupError
 from zetcd.setup.rotate import at_stage
 from zetcd.setup.secret import DAY_SECONDS, Stage, new_secret
@@ -29,6 +29,19 @@ DEPLOY = Path(__file__).parents[3] / "deploy"
 
 def files(directory):
     return {each: each.read_bytes() for each in directory.iterdir() if each.is_file()}
+
+
+def test_a_replaced_certificate_keeps_its_owner_unless_it_is_a_link(tmp_path):
+    file, link, owner = tmp_path / "client.crt", tmp_path / "ca.crt", os.geteuid() or 4711
+    file.touch()
+    file.chmod(0o640)
+    os.chown(file, owner, -1)
+    link.symlink_to(file)
+    for each in (file, link):
+        Host(tmp_path, is_system=False).write(each, each.name, FileMode.ADMINISTRATOR)
+    found = [(each.lstat().st_uid, each.lstat().st_mode & 0o777) for each in (file, link)]
+    assert found == [(owner, 0o640), (os.geteuid(), 0o600)]
+    assert file.read_text() == file.name
 
 
 def test_a_dry_run_names_each_file_and_no_run_prints_a_secret(init, tmp_path):
