@@ -18,6 +18,7 @@ from zetcd.commands.lean_start import import_structlog_without_rich
 from zetcd.common.compiled import kind_of_modules
 from zetcd.errors import ConfigError, ExitCode, Problem, require_asserts
 from zetcd.runtime.processes.core_files import forbid_core_files
+from zetcd.runtime.processes.stop_signals import exit_on_sigterm
 
 if TYPE_CHECKING:
     from zetcd.config import Config
@@ -63,6 +64,7 @@ class LazyGroup(click.Group):
 def main() -> None:
     """A distributed key-value store compatible with etcd."""
     require_asserts()
+    exit_on_sigterm()
     forbid_core_files()
 
 

@@ -10,9 +10,13 @@ from collections.abc import Mapping
 from pathlib import Path
 from typing import Final, NamedTuple
 
+import structlog
+
 from zetcd.commands.etcd.command_line import variable_of
 from zetcd.commands.etcd.flags import FLAGS
 from zetcd.commands.etcd.settings import LauncherError, Settings
+from zetcd.config import Config
+from zetcd.config.loading import contains_log
 
 _PASSWORD: Final = "ETCD_ROOT_PASSWORD"  # noqa: S105 - the name of a variable
 _ALLOW_NO_AUTH_VARIABLE: Final = "ALLOW_NONE_AUTHENTICATION"
@@ -88,6 +92,29 @@ def add_defaults(settings: Settings) -> None:
     """Add the defaults in which Bitnami's image differs from etcd. They do not apply to a configuration file."""
     if not settings.file:
         settings.given = {**_DEFAULTS, **settings.given}
+
+
+def check_cluster_variables(
+    settings: Settings, config: Config, environment: Mapping[str, str]
+) -> None:
+    """Check that a configuration file agrees with the variables that Bitnami's image would write into it.
+
+    Raises:
+        LauncherError: they disagree, and the member has no data yet, so it could start a cluster of its own.
+    """
+    for key, used in (
+        ("initial-cluster", config.initial_cluster),
+        ("initial-cluster-state", config.initial_cluster_state),
+    ):
+        given = environment.get(variable_of(key))
+        if settings.file and given and set(given.split(",")) != set(used.split(",")):
+            text = (
+                f"{variable_of(key)} is {given}, but {settings.file} overrides all variables, so {key} is {used}; "
+                f"set {key} in that file, or remove the variable"
+            )
+            if not contains_log(config.wal_dir):
+                raise LauncherError(text)
+            structlog.get_logger().warning(text)
 
 
 def without_password(given: Mapping[str, str]) -> dict[str, str]:

@@ -11,12 +11,12 @@ from typing import NoReturn
 
 from zetcd.commands.lean_start import import_structlog_without_rich
 from zetcd.runtime.processes.core_files import forbid_core_files
+from zetcd.runtime.processes.stop_signals import exit_on_sigterm
 
 
 def main(arguments: Sequence[str]) -> NoReturn:
     """Run a member, and then exit the process."""
-    # The kernel discards any signal for which a container's first process has no handler.
-    signal.signal(signal.SIGTERM, lambda *_: sys.exit(0))
+    exit_on_sigterm(0)
     forbid_core_files()
     import_structlog_without_rich()
     from zetcd.commands.etcd import bitnami, running, volumes  # noqa: PLC0415 - after the line above
@@ -31,10 +31,14 @@ def main(arguments: Sequence[str]) -> NoReturn:
         volumes.choose_data_dir(settings, mounts, is_bitnami=found.is_bitnami)
         config = running.configure(settings, found.environment)
         volumes.refuse_etcd_volume(config)
+        if found.is_bitnami:
+            bitnami.check_cluster_variables(settings, config, found.environment)
     if found.password:
         from zetcd.commands.etcd.root_password import require_password  # noqa: PLC0415 - loads the client
 
         require_password(config, settings, found.password)
+        # A blocked signal stays pending until the new process can handle it.
+        signal.pthread_sigmask(signal.SIG_BLOCK, [signal.SIGTERM])
         # The client has started threads, so the member needs a new process. That process does not get the password.
         os.execve(sys.executable, sys.orig_argv, bitnami.without_password(os.environ))  # noqa: S606
     running.run_member(config, settings, found.environment)

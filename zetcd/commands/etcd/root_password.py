@@ -45,6 +45,8 @@ def require_password(config: Config, settings: Settings, password: str) -> None:
         )
         member.start()
         try:
+            # From now on, SIGTERM has to stop the member cleanly.
+            signal.signal(signal.SIGTERM, lambda *_: sys.exit(0))
             while not (socket.exists() and _is_enabled(f"ipc://{socket}", password)):
                 member.join(_PAUSE_SECONDS)
                 if member.exitcode is not None:

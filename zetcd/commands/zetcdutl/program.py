@@ -7,6 +7,7 @@ import click
 from zetcd.commands.backup.restoring import restore_command
 from zetcd.commands.zetcdutl import main as utl
 from zetcd.runtime.processes.core_files import forbid_core_files
+from zetcd.runtime.processes.stop_signals import exit_on_sigterm
 
 utl.add(
     click.Command(
@@ -23,6 +24,7 @@ utl.add(
 
 def main() -> None:
     """Run zetcdutl with the arguments in ``sys.argv``."""
+    exit_on_sigterm()
     forbid_core_files()
     utl.main()
 

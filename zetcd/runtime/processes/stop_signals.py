@@ -48,6 +48,18 @@ def stop_signals(*, ignores_interrupt: bool = False) -> Iterator[int]:
         os.close(writer)
 
 
+def exit_on_sigterm(code: int = 128 + signal.SIGTERM) -> None:
+    """Make SIGTERM end this process at once, until another handler is installed.
+
+    The kernel discards a signal to a container's first process unless the signal is handled or blocked. The images
+    therefore block SIGTERM while Python starts. That process cannot die of the signal, so it exits with ``code``.
+    """
+    if os.getpid() == 1:
+        # An exception would be lost if the handler interrupted a finalizer, such as that of an import lock.
+        signal.signal(signal.SIGTERM, lambda *_: os._exit(code))
+    signal.pthread_sigmask(signal.SIG_UNBLOCK, [signal.SIGTERM])
+
+
 def received_signals(descriptor: int) -> tuple[signal.Signals, ...]:
     """Return the stop signals received since the last call, without blocking."""
     try:

@@ -1,11 +1,18 @@
 """Tests how the image interprets the variables of Bitnami's image."""
 
 import pytest
+from structlog.testing import capture_logs
 
-from zetcd.commands.etcd.bitnami import add_defaults, read_variables, without_password
+from zetcd.commands.etcd.bitnami import (
+    add_defaults,
+    check_cluster_variables,
+    read_variables,
+    without_password,
+)
 from zetcd.commands.etcd.command_line import read_command_line, variable_of
 from zetcd.commands.etcd.flags import FLAGS
-from zetcd.commands.etcd.settings import LauncherError
+from zetcd.commands.etcd.settings import LauncherError, Settings
+from zetcd.config import config_from_table
 
 OPEN = {"ALLOW_NONE_AUTHENTICATION": "yes"}
 
@@ -65,3 +72,19 @@ def test_flags_outrank_the_defaults():
     add_defaults(settings)
     assert settings.value("advertise-client-urls") == ("http://etcd:2379",)
     assert settings.value("listen-client-urls") == ("http://0.0.0.0:2379",)
+
+
+@pytest.mark.parametrize(
+    "given",
+    [{"ETCD_INITIAL_CLUSTER": "a=http://a:2380"}, {"ETCD_INITIAL_CLUSTER_STATE": "existing"}],
+)
+def test_a_variable_that_the_file_overrides_stops_only_a_first_start(tmp_path, given):
+    settings, config = Settings(file="etcd.yaml"), config_from_table({"data-dir": str(tmp_path)})
+    check_cluster_variables(settings, config, {"ETCD_INITIAL_CLUSTER": config.initial_cluster})
+    with pytest.raises(LauncherError, match=next(iter(given))):
+        check_cluster_variables(settings, config, given)
+    (tmp_path / "wal").mkdir()
+    (tmp_path / "wal/00000001-0000000000000001.wal").touch()
+    with capture_logs() as logged:
+        check_cluster_variables(settings, config, given)
+    assert next(iter(given)) in logged[0]["event"]
