@@ -103,9 +103,11 @@ class Service:
         self._engine.ctr("run", "--detach", f"--log-uri=file:///shared/{self._log.name}", *command)
         return self
 
-    def run(self, *command, check=True):
-        """Run a command in a container of its own, as `docker compose run --rm` does."""
-        return self._engine.ctr("run", "--rm", *self._command("once", command), check=check)
+    def run(self, program, *arguments, check=True):
+        """Run a command in a container of its own, as `docker compose run --rm --entrypoint PROGRAM` does."""
+        return self._engine.ctr(
+            "run", "--rm", *self._command("once", arguments, [program]), check=check
+        )
 
     def execute(self, *command, check=True):
         name = f"--exec-id={os.urandom(8).hex()}"
@@ -160,7 +162,7 @@ class Service:
         self._engine.ctr("task", "delete", "--force", self.name, check=False)
         self._engine.ctr("container", "delete", self.name, check=False)
 
-    def _command(self, name, command):
+    def _command(self, name, command, entrypoint=()):
         given, image = self.definition, self.definition["image"]
         options = [f"--with-ns=network:/run/netns/{self.name}"]
         options += ["--mount=type=bind,src=/run/hosts,dst=/etc/hosts,options=bind:ro"]
@@ -171,7 +173,7 @@ class Service:
         options += ["--read-only"] * given.get("read_only", False)
         # This version of ctr cannot choose the user.
         user = ["setpriv", f"--reuid={given['user']}", "--clear-groups"] if "user" in given else []
-        entrypoint = given.get("entrypoint") or self._engine.entrypoint_of(image)
+        entrypoint = entrypoint or given.get("entrypoint") or self._engine.entrypoint_of(image)
         return [*options, image, name, *user, *entrypoint, *command]
 
     def _volume(self, volume):

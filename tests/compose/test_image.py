@@ -14,6 +14,7 @@ _HEALTH_SCRIPT = {"test": ["CMD", "/opt/bitnami/scripts/etcd/healthcheck.sh"]}
 def test_the_data_outlasts_the_container(compose, name):
     service = compose("usual.yaml")[name].up().wait_until_healthy()
     service.execute("etcdctl", "put", "a", "1")
+    service.execute("zetcdctl", "status")
     assert service.stop() == 0
     assert service.up().wait_until_healthy().get("a") == "1"
 

@@ -22,7 +22,6 @@ from zetcd.messages.request_text import printable
 from zetcd.offline.candidates import Candidate, Candidates, merge_candidates, unheard_members
 from zetcd.offline.plan import Remedy, end_of, plan_for, propose
 from zetcd.setup.report import SetupError
-from zetcd.supervision.status_query import query_running
 
 _COLUMNS: Final = ("COPY", "STATE", "LAST ENTRY", "TERM", "READ FROM", "REVISION", "TIME")
 
@@ -61,9 +60,6 @@ def _own_source() -> Path:
     try:
         return default_source()
     except click.UsageError as error:
-        running = [each.status for each in query_running()]
-        if len(running) == 1 and running[0] is not None:
-            return Path(running[0].data_dir)
         raise click.UsageError(
             f"{error.message}. If all machines of zetcd init are lost, run: zetcd init --restore RECOVERY-FILE"
         ) from None

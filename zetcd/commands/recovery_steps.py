@@ -8,6 +8,7 @@ from dataclasses import dataclass, field
 from datetime import UTC, datetime
 from pathlib import Path
 
+from zetcd.commands.etcd_image import is_in_etcd_image
 from zetcd.commands.survivor import SERVICE_CONFIG, force_line, recover_line, unheard_text
 from zetcd.config import Config
 from zetcd.config.installation import CREDENTIALS_NAME
@@ -226,7 +227,12 @@ def _move_line(directory: Path, suffix: str) -> str:
     old, new = shlex.quote(str(directory)), shlex.quote(f"{directory}{suffix}")
     if not directory.is_mount():
         return f"mv -T {old} {new}"
-    return f"mkdir -m 700 {new} && find {old} -mindepth 1 -maxdepth 1 -exec mv -t {new} {{}} +"
+    entries = f"{old} -mindepth 1 -maxdepth 1"
+    if is_in_etcd_image():
+        # A directory beside the volume would be lost with the container.
+        new = shlex.quote(str(directory / suffix.lstrip(".")))
+        entries += f" ! -name '{BEFORE_RECOVERY_NAME}-*'"
+    return f"mkdir -m 700 {new} && find {entries} -exec mv -t {new} {{}} +"
 
 
 def _move_aside(where: str, seen: Situation, suffix: str, *more: Path) -> Iterator[str]:

@@ -44,7 +44,7 @@ def survivor_command(sources: tuple[Path, ...], wal_dir: str | None, *, is_json:
 
     Run this command before you stop any members. It does not modify anything. SOURCES can include configuration files,
     data directories, and NAME.json files containing this command's JSON output from other machines. SOURCES defaults to
-    ./default.zetcd if that exists, and to /etc/zetcd/config.toml otherwise. A running member also reports on any other
+    ./default.zetcd, /etc/zetcd/config.toml or the only running member. A running member also reports on any other
     members that it can reach. The exit code is 1 if no survivor is selected.
     """
     from zetcd.offline.candidates import merge_candidates  # noqa: PLC0415
@@ -74,9 +74,14 @@ def survivor_command(sources: tuple[Path, ...], wal_dir: str | None, *, is_json:
 
 def default_source() -> Path:
     """Return the data directory or configuration file to use if none is given."""
+    from zetcd.supervision.status_query import query_running  # noqa: PLC0415
+
     for each in _DEFAULT_SOURCES:
         if each.exists():
             return each
+    running = [each.status for each in query_running()]
+    if len(running) == 1 and running[0] is not None:
+        return Path(running[0].data_dir)
     raise click.UsageError(
         f"{SERVICE_CONFIG} does not exist; specify a member's configuration file or data directory"
     )

@@ -51,7 +51,8 @@ def missing_members(reader: BoltReader, config: Config) -> str:
     return (
         f"the new cluster does not include the following etcd members: {left_out}. If you import them with a "
         "different --initial-cluster, they will form separate clusters. To create a single cluster, import "
-        f"every member with --initial-cluster {initial_cluster_of(voters)!r}"
+        f"every member with --initial-cluster {initial_cluster_of(voters)!r}. Ignore this note if they no longer "
+        "exist: a store that etcd 3.4 has restored still lists its former members"
     )
 
 

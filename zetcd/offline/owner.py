@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 import os
-from collections.abc import Iterator
+from collections.abc import Callable, Iterable, Iterator
 from contextlib import contextmanager
 from pathlib import Path
 
@@ -32,3 +32,42 @@ def as_owner_of(path: Path) -> Iterator[None]:
     finally:
         os.seteuid(_ROOT)
         os.setegid(group)
+
+
+def outermost_new(*directories: Path) -> list[Path]:
+    """Return the roots of the trees that filling ``directories`` will write, including any missing parents."""
+    roots = {
+        next((parent for parent in reversed(each.parents) if not parent.exists()), each)
+        for each in map(Path.absolute, directories)
+    }
+    return sorted(each for each in roots if roots.isdisjoint(each.parents))
+
+
+def give_to_owner_of(file: Path, trees: Iterable[Path], report: Callable[[str], None]) -> None:
+    """If running as root, give each tree to the user and group that own ``file``, or report why that failed.
+
+    No symbolic link is followed, because that user may have placed it there.
+    """
+    owner = file.stat()
+    if os.geteuid() != _ROOT or owner.st_uid == _ROOT:
+        return
+    for tree in trees:
+        try:
+            _chown_tree(tree, owner.st_uid, owner.st_gid)
+        except OSError as error:
+            reason = "it is a symbolic link" if tree.is_symlink() else error.strerror
+            report(
+                f"the files in {tree} still belong to root ({reason}); use chown -R if the member runs as "
+                f"user {owner.st_uid}"
+            )
+
+
+def _chown_tree(tree: Path, user: int, group: int) -> None:
+    top = os.open(tree, os.O_RDONLY | os.O_DIRECTORY | os.O_NOFOLLOW)
+    try:
+        # A directory changes its owner after its contents, so that the new owner cannot exchange them meanwhile.
+        for _, _, names, directory in os.fwalk(dir_fd=top, topdown=False):
+            for name in (*names, "."):
+                os.chown(name, user, group, dir_fd=directory, follow_symlinks=False)
+    finally:
+        os.close(top)

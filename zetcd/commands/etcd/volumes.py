@@ -178,5 +178,6 @@ def refuse_etcd_volume(config: Config) -> None:
         advice = import_advice(config).partition("   and then start")[0]
         raise LauncherError(
             f"data-dir {config.data_dir} contains etcd data. {advice}   in a container with this image and volume "
-            "(docker compose run --rm SERVICE zetcdutl import ...), and then start this service unchanged"
+            "(docker compose run --rm --entrypoint env SERVICE zetcdutl import ...), and then start this service "
+            "unchanged"
         )

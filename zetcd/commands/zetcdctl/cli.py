@@ -21,7 +21,12 @@ from zetcd.client.curve import CurveOptions
 from zetcd.client.options import is_web, parse_endpoints
 from zetcd.client.ports import diagnose_endpoints
 from zetcd.client.web import TlsOptions, parse_web_address
-from zetcd.commands.zetcdctl.etcd_defaults import ETCD_ENDPOINT, is_for_etcd_api, is_native_key
+from zetcd.commands.zetcdctl.etcd_defaults import (
+    ETCD_ENDPOINT,
+    has_only_etcd_port,
+    is_for_etcd_api,
+    is_native_key,
+)
 from zetcd.commands.zetcdctl.exits import CtlError, bad_arguments
 from zetcd.commands.zetcdctl.member_profile import is_named_etcdctl, member_profile
 from zetcd.commands.zetcdctl.password import prompt
@@ -239,8 +244,10 @@ class Cli:
         """The endpoints as full URLs. A missing scheme is chosen from the flags, or else by probing."""
         flags = self._connection_flags()
         given = tuple(each.strip() for each in flags.endpoints.split(",") if each.strip())
-        is_etcdctl = is_named_etcdctl() and not any(map(is_native_key, (flags.cacert, flags.key)))
-        if is_etcdctl and flags is self.flags and "endpoints" not in self.given:
+        is_default = flags is self.flags and "endpoints" not in self.given
+        is_etcdctl = is_named_etcdctl() or (is_default and has_only_etcd_port())
+        is_etcdctl = is_etcdctl and not any(map(is_native_key, (flags.cacert, flags.key)))
+        if is_etcdctl and is_default:
             given = (ETCD_ENDPOINT,)
         if any(getattr(flags, name) for name in _TLS) or not flags.insecure_transport:
             is_native = is_native_key(flags.cacert) and self._probed_scheme() == "tcp"

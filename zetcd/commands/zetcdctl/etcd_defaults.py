@@ -1,4 +1,4 @@
-"""Decides whether a command that is run under the name ``etcdctl`` means the etcd API or the native protocol."""
+"""Decides whether a command that stands in for ``etcdctl`` means the etcd API or the native protocol."""
 
 from __future__ import annotations
 
@@ -6,8 +6,9 @@ from functools import cache
 from pathlib import Path
 from typing import Final
 
-from zetcd.client.options import parse_endpoint
+from zetcd.client.options import DEFAULT_PORT, parse_endpoint
 from zetcd.client.ports import PortService, address_of, service_at
+from zetcd.commands.etcd_image import is_in_etcd_image
 
 ETCD_ENDPOINT: Final = "127.0.0.1:2379"
 #: The ending of etcd's client port and of its customary variations, such as 22379.
@@ -28,6 +29,12 @@ def is_for_etcd_api(endpoints: tuple[str, ...]) -> bool:
         next((each for each in services if each is not PortService.UNKNOWN), None)
         is PortService.ETCD
     )
+
+
+@cache
+def has_only_etcd_port() -> bool:
+    """Return whether this is a container of the image ``etcd``, whose member opens no native port by default."""
+    return is_in_etcd_image() and service_at("127.0.0.1", DEFAULT_PORT) is not PortService.NATIVE
 
 
 def is_native_key(path: str) -> bool:

@@ -10,6 +10,7 @@ from typing import BinaryIO
 
 import click
 
+from zetcd.commands.etcd_image import warn_if_outside_volume
 from zetcd.commands.progress_bars import show_progress
 from zetcd.commands.zetcdctl.cli import Cli, command
 from zetcd.commands.zetcdctl.exits import CtlError, Exit, bad_arguments
@@ -57,6 +58,7 @@ def save(cli: Cli, arguments: tuple[str, ...]) -> None:
     finally:
         partial.unlink(missing_ok=True)
     sys.stdout.write(f"Snapshot saved at {path}\n")
+    warn_if_outside_volume(path)
     if version:
         sys.stdout.write(f"Server version {version}\n")
     if _has_unapplied_entries(cli):

@@ -13,6 +13,7 @@ from typing import Final
 import click
 
 import zetcd
+from zetcd.commands.etcd_image import is_in_etcd_image, warn_if_outside_volume
 from zetcd.commands.progress_bars import ProgressBars
 from zetcd.commands.zetcdctl.table import draw
 from zetcd.commands.zetcdutl.files import UnreadableFile, open_snapshot, store_in
@@ -33,6 +34,7 @@ from zetcd.offline.check.member_lock import MemberPaths
 from zetcd.offline.etcd_source import default_wal_dir, has_log, missing_members, missing_writes
 from zetcd.offline.lone_member import force_single_member
 from zetcd.offline.new_history import dismiss
+from zetcd.offline.owner import give_to_owner_of, outermost_new
 from zetcd.offline.restore import restore, restore_standby
 from zetcd.offline.stopped import defragment, export
 from zetcd.runtime.files.etcd_files import record_import
@@ -260,9 +262,12 @@ def import_command(
     if etcd_wal_dir is not None and not has_log(etcd_wal_dir):
         raise InvalidArgument(f"--etcd-wal-dir {etcd_wal_dir} does not contain any etcd WAL files")
     _check_etcd_log(file, etcd_wal_dir or default_wal_dir(file), is_refused=not skip_wal_check)
+    config = member_of(member)
+    written = outermost_new(Path(config.data_dir), Path(config.wal_dir))
     _restore(file, member, verifies=True, needs_digest=False, origin=HistoryOrigin.IMPORTED)
-    if isinstance(destination := member["data_dir"], Path):
-        record_import(destination)
+    # In a container, the import already runs as the member's user, which may differ from etcd's.
+    if directory.is_dir() and not is_in_etcd_image():
+        give_to_owner_of(file, written, _print_note)
     if directory.is_dir():
         _print_note(
             f"etcd's files in {directory} are stale as soon as zetcd accepts a write, and etcd would serve them "
@@ -327,8 +332,11 @@ def _restore(
             state = restore(config, reader, options, origin, bars.record)
             if not needs_digest:
                 note = missing_members(reader, config)
+    if origin is HistoryOrigin.IMPORTED:
+        record_import(Path(config.data_dir))
     if note:
         _print_note(note)
+    warn_if_outside_volume(Path(config.data_dir))
     sys.stdout.write(
         f"Restored {file} into {config.data_dir}: member {config.member_id():x} of cluster "
         f"{config.cluster_id():x}, revision {state.current_revision}\n{start_instructions(config)}"
@@ -375,6 +383,7 @@ def export_command(file: Path, data_dir: Path, wal_dir: Path | None, min_index: 
         )
     if keys_of_environment() is not None:
         _print_note(EXPORT_NOTE)
+    warn_if_outside_volume(file)
     sys.stdout.write(f"Snapshot saved at {file}, {size_text(size)}\n")
 
 

@@ -9,10 +9,12 @@ from typing import Final, TypeVar
 
 import click
 
+from zetcd.commands.etcd_image import is_in_etcd_image
 from zetcd.config import Config
 from zetcd.config.loading import bootstrap_config_from_table
 from zetcd.config.rules import format_value
 from zetcd.errors import DataDirMismatch, InvalidArgument
+from zetcd.runtime.files.etcd_files import IMPORTED, is_superseded
 
 _DIRECTORY: Final = click.Path(path_type=Path, file_okay=False)
 _DEFAULT_PEER_URL: Final = "http://localhost:2380"
@@ -104,6 +106,15 @@ def start_instructions(config: Config, *, with_token: bool = False) -> str:
     if with_token:
         settings["initial-cluster-token"] = config.initial_cluster_token
     flags = shlex.join(word for key, value in settings.items() for word in (f"--{key}", value))
+    if is_in_etcd_image():
+        directory = Path(config.data_dir)
+        if (
+            directory.name == IMPORTED
+            and is_superseded(directory.parent)
+            and "wal-dir" not in settings
+        ):
+            return "To start the member, start its service unchanged\n"
+        return f"To start the member, start its service, whose settings must match: {flags}\n"
     lines = ", ".join(f"{key} = {format_value(value)}" for key, value in settings.items())
     return (
         f"To start the member, add its URL flags to the following command: zetcd etcd {flags}\nTo use a "

@@ -112,21 +112,43 @@ def _has_log(directory: Path) -> bool:
 def import_advice(config: Config) -> str:
     """Return instructions for importing every etcd member into a single new cluster.
 
-    The member list is read from etcd's store because the ``initial-…`` settings are unreliable. etcd ignores those
-    settings after its first startup, and kubeadm lists only the members that existed when this member joined.
+    Neither source of the member list is reliable, so any disagreement is shown. etcd ignores the ``initial-…`` settings
+    after its first startup, and kubeadm lists only the members that existed when this member joined. A store that etcd
+    3.4 has restored also lists the members of the former cluster.
     """
     voters = _from_store(Path(config.data_dir), voters_of) or ()
     urls = sorted(config.initial_advertise_peer_urls)
     own = next((each for each in voters if sorted(each.peer_urls) == urls), None)
-    if own is not None and len(voters) > 1:
-        name = unique_name(own, [each.name for each in voters])
-        return _command(config, name, initial_cluster_of(voters), _token(config, voters))
     if own is None and config.initial_cluster_state == "existing":
         return (
             f"The etcd store does not list a voter at {', '.join(urls)}, and initial-cluster may be incomplete. "
             "Run zetcdutl import on every member, passing the same complete member list to --initial-cluster"
         )
-    return _command(config, config.name, config.initial_cluster, config.initial_cluster_token)
+    warning = _disagreement(config, voters)
+    command = _command(config, config.name, config.initial_cluster, config.initial_cluster_token)
+    # A store that lists an address twice certainly includes former members.
+    is_plausible = len({each.peer_urls for each in voters}) == len(voters)
+    if own is not None and is_plausible and (warning or len(voters) > 1):
+        name = unique_name(own, [each.name for each in voters])
+        other = f"   or, only if initial-cluster is the right list: {command}" if warning else ""
+        command = _command(config, name, initial_cluster_of(voters), _token(config, voters)) + other
+    destination = Path(config.data_dir, IMPORTED)
+    return (
+        f"{warning}To import the data, run: {command}   and then start with data-dir {destination}"
+    )
+
+
+def _disagreement(config: Config, voters: tuple[EtcdMember, ...]) -> str:
+    """Return a warning if etcd's store and ``initial-cluster`` list different members."""
+    configured = sorted(map(sorted, parse_initial_cluster(config.initial_cluster).values()))
+    if not voters or configured == sorted(sorted(each.peer_urls) for each in voters):
+        return ""
+    return (
+        f"The member lists disagree: etcd's store has {initial_cluster_of(voters)}, but initial-cluster has "
+        f"{config.initial_cluster}. The setting misses later changes, and a store that etcd 3.4 has restored keeps "
+        "its former members. Import exactly the voters that `etcdctl member list` shows while etcd runs, or the "
+        "cluster may split or have no quorum. "
+    )
 
 
 def _from_store(data_dir: Path, query: Callable[[BoltReader], _Found]) -> _Found | None:
@@ -161,4 +183,4 @@ def _command(config: Config, name: str, initial_cluster: str, token: str) -> str
     text = shlex.join(words)
     if len(parse_initial_cluster(initial_cluster)) > 1:
         text += "   (choose one member's directory, and run this on every member using a copy of that directory)"
-    return f"To import the data, run: {text}   and then start with data-dir {data_dir / IMPORTED}"
+    return text

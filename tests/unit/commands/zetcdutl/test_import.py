@@ -5,6 +5,7 @@ An import must never lose a write silently, and the imported members must still 
 
 from __future__ import annotations
 
+import os
 import re
 import shlex
 from pathlib import Path
@@ -20,10 +21,12 @@ from tests.unit.commands.zetcdutl.etcd_directories import (
     unpack,
 )
 from tests.wording import mentions
+from zetcd.commands.etcd_image import IMAGE_VARIABLE
 from zetcd.commands.zetcdutl.main import run
 from zetcd.config import config_from_table
 from zetcd.errors import DataDirMismatch, ExitCode
 from zetcd.runtime.files.etcd_files import refuse_etcd_data
+from zetcd.runtime.files.runtime_directory import DataDirectory
 
 
 @pytest.fixture
@@ -84,6 +87,69 @@ def test_the_printed_commands_make_one_cluster_from_kubeadms_flags(etcd: Path, c
     assert len({member for member, _ in made}) == 3
     assert len({cluster for _, cluster in made}) == 1
     assert err.count("Note:") == err.count("are stale") == 3
+
+
+def printed_clusters(directory, settings):
+    return re.findall(r"--initial-cluster (\S+)", advice(directory, settings))
+
+
+def test_both_lists_are_offered_only_if_the_store_and_the_flags_disagree(etcd):
+    one, three = (kubeadm_settings(each)["initial-cluster"] for each in (1, 3))
+    assert printed_clusters(etcd / "n3", kubeadm_settings(3)) == [three]
+    assert printed_clusters(etcd / "n1", kubeadm_settings(1)) == [three, one]
+    outdated = kubeadm_settings(1) | {"initial-cluster": three}
+    assert printed_clusters(etcd / "recovered", outdated) == [one, three]
+    assert "member list" in advice(etcd / "n1", kubeadm_settings(1))
+    assert "member list" not in advice(etcd / "n3", kubeadm_settings(3))
+
+
+def test_a_store_that_lists_an_address_twice_is_shown_but_not_used(etcd):
+    store, settings = etcd / "n1/member/snap/db", kubeadm_settings(1)
+    store.write_bytes(store.read_bytes().replace(peer_url(2).encode(), peer_url(1).encode()))
+    assert printed_clusters(etcd / "n1", settings) == [settings["initial-cluster"]]
+    assert peer_url(3) in advice(etcd / "n1", settings)
+
+
+@pytest.fixture
+def owner(etcd):
+    if os.geteuid():
+        pytest.skip("only root can give files away")
+    os.chown(etcd / "recovered/member/snap/db", 4711, 4712)
+    return 4711, 4712
+
+
+def owners(tree):
+    return {(each.stat().st_uid, each.stat().st_gid) for each in (tree, *tree.rglob("*"))}
+
+
+def test_an_import_by_root_belongs_to_the_owner_of_etcds_files(etcd, owner):
+    assert run(["import", "recovered", "--data-dir=recovered/zetcd", "--wal-dir=new/log"]) == 0
+    assert owners(etcd / "recovered/zetcd") == owners(etcd / "new") == {owner}
+    assert etcd.stat().st_uid == 0
+
+
+@pytest.mark.usefixtures("owner")
+def test_an_import_that_root_has_served_can_be_forced(etcd):
+    assert run(["import", "recovered", "--data-dir=new"]) == 0
+    DataDirectory.open(etcd / "new").close()
+    assert run(["force-new-cluster", "--data-dir=new"]) == 0
+
+
+def test_an_import_gives_away_nothing_behind_a_link(etcd, owner, capsys):
+    (etcd / "other").mkdir()
+    (etcd / "recovered/zetcd").symlink_to(etcd / "other")
+    assert run(["import", "recovered", "--data-dir=recovered/zetcd"]) == 0
+    assert owner not in owners(etcd / "other")
+    assert "chown" in capsys.readouterr().err
+
+
+def test_an_import_in_the_image_suits_the_unchanged_service(etcd, owner, monkeypatch, capsys):
+    monkeypatch.setenv(IMAGE_VARIABLE, "1")
+    assert run(["import", "recovered", "--data-dir=recovered/zetcd"]) == 0
+    assert "unchanged" in capsys.readouterr().out
+    assert owner not in owners(etcd / "recovered/zetcd")
+    assert run(["import", "recovered", "--data-dir=elsewhere"]) == 0
+    assert "--data-dir" in capsys.readouterr().out
 
 
 def test_no_command_is_printed_for_a_joiner_that_etcd_does_not_list(etcd: Path) -> None:
