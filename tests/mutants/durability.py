@@ -97,8 +97,8 @@ DURABILITY: Final = (
         (
             Edit(
                 _LOG_STORAGE,
-                "            self._sync_directory()\n        else:",
-                "            pass\n        else:",
+                "            self._sync_directory()\n        if self.background is not None:",
+                "            pass\n        if self.background is not None:",
             ),
         ),
         NamedTests(

@@ -11,8 +11,11 @@ import errno
 import fcntl
 import os
 import sys
+from collections.abc import Callable
 from pathlib import Path
-from typing import Final, Protocol
+from typing import Final, Protocol, TypeVar
+
+T = TypeVar("T")
 
 #: The permissions for data directories and files. Only the owner has access.
 DIRECTORY_MODE: Final = 0o700
@@ -137,11 +140,21 @@ class OSFile:
         self._path = path
         self._descriptor = descriptor
 
+    def _call(self, function: Callable[..., T], *arguments: object) -> T:
+        """Make a system call on the descriptor, and add the file's path to its error."""
+        try:
+            return function(self._descriptor, *arguments)
+        except OSError as error:
+            if self._path:
+                error.filename = self._path
+            raise
+
     def pwrite(self, content: bytes, offset: int) -> None:
-        written = os.pwrite(self._descriptor, content, offset)
+        written = self._call(os.pwrite, content, offset)
         if written != len(content):
             # A short write means that the disk is full or failing, so do not try to write the rest.
-            raise OSError(errno.ENOSPC, f"wrote only {written} of {len(content)} bytes")
+            reason = f"wrote only {written} of {len(content)} bytes"
+            raise OSError(errno.ENOSPC, reason, self._path or None)
 
     def pread(self, size: int, offset: int) -> bytes:
         try:
@@ -152,13 +165,13 @@ class OSFile:
             raise
 
     def _read_fully(self, size: int, offset: int) -> bytes:
-        content = os.pread(self._descriptor, size, offset)
+        content = self._call(os.pread, size, offset)
         if len(content) == size or not content:
             return content
         parts = [content]
         position = offset + len(content)
         while position < offset + size:
-            content = os.pread(self._descriptor, offset + size - position, position)
+            content = self._call(os.pread, offset + size - position, position)
             if not content:
                 break
             parts.append(content)
@@ -166,10 +179,10 @@ class OSFile:
         return b"".join(parts)
 
     def fdatasync(self) -> None:
-        os.fdatasync(self._descriptor)
+        self._call(os.fdatasync)
 
     def preallocate(self, size: int) -> None:
-        os.posix_fallocate(self._descriptor, 0, size)
+        self._call(os.posix_fallocate, 0, size)
 
     def drop_cache(self, offset: int = 0, size: int = 0) -> None:
         """Try to evict a range from the page cache. A size of 0 means the rest of the file.
@@ -186,7 +199,7 @@ class OSFile:
                 os.posix_fadvise(self._descriptor, offset, step, os.POSIX_FADV_WILLNEED)
 
     def size(self) -> int:
-        return os.fstat(self._descriptor).st_size
+        return self._call(os.fstat).st_size
 
     def close(self) -> None:
         os.close(self._descriptor)
@@ -226,6 +239,9 @@ class OSFileSystem:
         descriptor = os.open(path, os.O_RDONLY | os.O_DIRECTORY | os.O_CLOEXEC)
         try:
             os.fsync(descriptor)
+        except OSError as error:
+            error.filename = path
+            raise
         finally:
             os.close(descriptor)
 
@@ -244,4 +260,4 @@ class OSFileSystem:
         except OSError:
             os.close(descriptor)
             raise
-        return OSFile(descriptor)
+        return OSFile(descriptor, path)

@@ -79,7 +79,11 @@ class GradualFileSystem(OSFileSystem):
 
     def _next_size(self, descriptor: int) -> int:
         """Return the size to truncate a file to in the next step."""
-        size = os.fstat(descriptor).st_size
+        try:
+            size = os.fstat(descriptor).st_size
+        except FileNotFoundError:
+            # A bind mount from Windows finds an open file only under the name with which it was opened.
+            return 0
         has_capacity = space_for_copies(os.fstatvfs(descriptor)) >= self._free_bytes_min + size
         return max(0, size - STEP_BYTES) if has_capacity else 0
 

@@ -445,11 +445,16 @@ class LogStorage:
 
     def _rename_prepared(self, header: SegmentHeader, replaced: Segment | None = None) -> None:
         """Give the prepared segment its final name. Until that is durable, recovery finds it through the trailer."""
-        directory = self._directory
-        self._filesystem.rename(f"{directory}/{PREPARED_NAME}", f"{directory}/{header.name}")
-        if self.background is None:
+        path, prepared, self._file = f"{self._directory}/{header.name}", self._file, None
+        if prepared is not None:
+            # On a bind mount from Windows, fstat fails for a file that was renamed while it was open.
+            prepared.close()
+        self._filesystem.rename(f"{self._directory}/{PREPARED_NAME}", path)
+        self._file = None if prepared is None else self._filesystem.open(path)
+        # Version 0.1.0 can open a log in format 1, but would discard a segment that lacks its final name.
+        if self.background is None or (header.format_version == 1 and not header.is_upgraded):
             self._sync_directory()
-        else:
+        if self.background is not None:
             self.background.sync_name(replaced)
 
     def _opening_records(self) -> list[Record]:
@@ -690,11 +695,10 @@ class LogStorage:
 
     def _reopen_last_segment(self, end: SegmentEnd) -> None:
         """Open the last segment for writing, truncate a torn batch, and finish an interrupted segment switch."""
-        name = end.header.name
         if end.trailer is not None:
             self._begin(end.trailer.next_number, end.cursor)
             return
-        self._file = self._filesystem.open(f"{self._directory}/{name}")
+        self._file = self._filesystem.open(f"{self._directory}/{end.header.name}")
         is_short = self._file.size() < end.header.segment_bytes
         if is_short:
             self._file.preallocate(end.header.segment_bytes)
@@ -710,10 +714,8 @@ class LogStorage:
 
     def _zero(self, offset: int, size: int) -> None:
         end = offset + size
-        while offset < end:
-            chunk = min(WINDOW_BYTES, end - offset)
-            self._current_file().pwrite(bytes(chunk), offset)
-            offset += chunk
+        for start in range(offset, end, WINDOW_BYTES):
+            self._current_file().pwrite(bytes(min(WINDOW_BYTES, end - start)), start)
 
     # --- helpers -------------------------------------------------------------------------------
 

@@ -185,8 +185,13 @@ class LmdbBackend:
             free = 0
             if pages * self._page_bytes >= exact_from:
                 free = free_pages(self._descriptor, transaction.id(), self._page_bytes)
+        try:
+            file_bytes = os.fstat(self._descriptor).st_size
+        except FileNotFoundError:
+            # On a bind mount from Windows, this happens to a reader that has yet to reopen a replaced store.
+            file_bytes = pages * self._page_bytes
         return BackendSize(
-            os.fstat(self._descriptor).st_size,
+            file_bytes,
             (pages - free) * self._page_bytes,
             free_map_bytes(self._environment, self._page_bytes),
         )
