@@ -439,6 +439,7 @@ class WalActor(Actor):
         self._pressure.end_period()
         if storage.background is not None:
             storage.background.pause_seconds = self._pressure.pause_seconds
+            storage.background.check_reserve()
         size = LogSize(
             storage.last_index,
             storage.snapshot.index,

@@ -17,7 +17,12 @@ from tests.compatibility.released import environment_of
 from tests.integration.devices import kill_processes, lose_power, member_device
 from tests.robustness.arena import ArenaNode, ArenaSetting
 from tests.robustness.faults.fault import Fault, Stage
-from tests.robustness.faults.spare_segments import fill_disk, growing_log, wait_for_spare
+from tests.robustness.faults.spare_segments import (
+    fill_disk,
+    growing_log,
+    wait_for_reserve,
+    wait_for_spare,
+)
 
 _SMALL_SEGMENTS: Final = "[wal]\nsegment-bytes = 8388608\n"
 _WRITES_AFTER: Final = 5
@@ -35,6 +40,7 @@ TROUBLES: Final[dict[str, Callable[[Device], None]]] = {
 #: Moments on a slow disk at which the power fails. The previous release then opens the data directory.
 _SPARE_TROUBLES: Final = (
     "a spare segment",
+    "a switch to the reserve",
     "a switch of segments",
     "a spare segment and a full disk",
 )
@@ -116,6 +122,8 @@ def draw_incident(seed: int) -> Incident:
     if seed % 3 == 0:
         trouble = _SPARE_TROUBLES[seed // 3 % len(_SPARE_TROUBLES)]
         seconds = rng.uniform(1, 4) if "full" in trouble else rng.uniform(0, 0.4)
+        if "reserve" in trouble:
+            seconds = rng.uniform(0, 3)
         return Incident(trouble, rng.choice(_WHO), "power loss", seconds)
     ending = _ENDINGS[(seed - seed // 3) % len(_ENDINGS)]
     trouble = rng.choice([*TROUBLES, "a stall", "a stall"])
@@ -156,10 +164,16 @@ class DeviceTrouble(OnDevices):
     def _interrupt_spare(self, stage: Stage, incident: Incident) -> None:
         nodes = _victims(stage, incident.who)
         fillers = [self._devices[node.name].path / "filler" for node in nodes]
+        is_sudden = "reserve" in incident.trouble
+        if is_sudden:
+            wait_for_reserve(stage, nodes[0])
         for node in nodes:
-            self._devices[node.name].slow(0.05, flush_seconds=0.01)
+            self._devices[node.name].slow(0.6 if is_sudden else 0.05, flush_seconds=0.01)
         with growing_log(stage):
-            wait_for_spare(stage, nodes, until_used="switch" in incident.trouble)
+            wait_for_spare(stage, nodes[:1], until_used=True)
+            if "switch" not in incident.trouble:
+                # The first switch has used up any reserve, so this spare segment is filled on the slow disk.
+                wait_for_spare(stage, nodes[:1], until_used=False)
             if "full" in incident.trouble:
                 self.expected_log = ("ENOSPC", "No space left on device", "DiskFailed")
                 for filler in fillers:

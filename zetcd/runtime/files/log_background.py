@@ -1,6 +1,10 @@
 """Prepares the next segment, syncs the log's directory and deletes old segments in threads, so that no batch waits.
 
+A fast disk has a *reserve*: a small spare segment that is held back until the disk becomes slow. It waits as
+``next.tmp``, because giving it that name durably would take too long by then.
+
 Invariants
+    - ``reserve.tmp`` holds nothing but zeros, and is never used by a process that did not fill it.
     - No thread writes to the spare segment after `LogBackground.take_spare` has returned.
     - Until the active segment's name is durable, recovery finds it as ``next.tmp`` through the previous segment. Until
       then, that name is not reused and the previous segment is not deleted.
@@ -14,6 +18,7 @@ import mmap
 import queue
 import threading
 import time
+from collections.abc import Callable
 from concurrent.futures import Future, wait
 from contextlib import closing, suppress
 from pathlib import Path
@@ -25,11 +30,18 @@ from zetcd.runtime.files.log_reader import Segment
 from zetcd.runtime.files.log_scan import PREPARED_NAME
 from zetcd.runtime.files.spare_segment import (
     SLOW_SECONDS,
+    STEP_BYTES_MIN,
+    create_reserve,
     create_spare,
     free_blocks,
+    measure_latency,
     overwrites_in_place,
 )
 
+#: The name of the reserve while it is filled, and while an ordinary segment is prepared as ``next.tmp``.
+RESERVE_NAME: Final = "reserve.tmp"
+#: The reserve is created after this many fast batches, so that a start or an idle member does not pay for it.
+_RESERVE_BATCHES: Final = 64
 #: A member writes about this many batches while it starts. They never cause a spare segment to be prepared.
 _STARTUP_BATCHES: Final = 4
 #: The disk is assessed each time that consecutive slow batches have taken this long in total.
@@ -54,6 +66,7 @@ class LogBackground:
     def __init__(self, directory: str, segment_bytes: int) -> None:
         self._directory = directory
         self._spare_path = Path(directory, PREPARED_NAME)
+        self._reserve_path = Path(directory, RESERVE_NAME)
         self._segment_bytes = segment_bytes
         self._files = GradualFileSystem()
         #: The minimum pause between the steps that free a deleted segment's blocks.
@@ -65,6 +78,9 @@ class LogBackground:
         #: The number of zeros in the spare segment. The result is None if the attempt left no file.
         self._spare: Future[int | None] | None = None
         self._spare_bytes = 0
+        #: Whether the spare segment is held back as the reserve.
+        self._is_reserve = False
+        self._reserve_at, self._fast_batches, self._is_measured_fast = 0.0, 0, False
         self._stop_filling = threading.Event()
         self._retry_at = 0.0
         self._attempt_seconds = 0.0
@@ -73,6 +89,8 @@ class LogBackground:
         #: The names of the segments to delete. An empty name only wakes the thread.
         self._removals: queue.Queue[str] = queue.Queue()
         self._remover: Future[None] | None = None
+        with suppress(OSError):
+            self._reserve_path.unlink()
 
     def check(self) -> None:
         """Raise the error of any background operation that has failed."""
@@ -83,7 +101,7 @@ class LogBackground:
                 task.result()
 
     def record_batch(self, size: int, seconds: float, *, needs_spare: bool) -> None:
-        """Record how long a batch took to write and sync, and start preparing a segment if the disk is slow."""
+        """Record how long a batch took to write and sync, and prepare the spare segment that suits the disk."""
         now = time.monotonic()
         self._batches += 1
         if seconds >= SLOW_SECONDS and self._batches > _STARTUP_BATCHES:
@@ -91,29 +109,54 @@ class LogBackground:
             self._period_bytes += size
             if self._period_seconds < _PERIOD_SECONDS:
                 return
-            is_idle = self._spare is None or (self._spare.done() and not self.has_filled_spare)
-            is_due = now >= self._retry_at or seconds > _RETRY_SLOWDOWN * self._attempt_seconds
-            if needs_spare and is_idle and is_due:
-                self._retry_at, self._attempt_seconds = now + _RETRY_SECONDS, seconds
-                self._start_spare(self._period_bytes / (now - self._period_began))
+            self._fast_batches = 0
+            if needs_spare:
+                self._on_slow_period(size, seconds, now)
+        else:
+            self._fast_batches += 1
         self._period_began, self._period_seconds, self._period_bytes = now, 0.0, 0
+        is_fast = self._fast_batches >= _RESERVE_BATCHES or self._is_measured_fast
+        if is_fast and now >= self._reserve_at and self._is_idle and not self._is_filled:
+            self._reserve_at, self._is_measured_fast = now + _RETRY_SECONDS, False
+            self._spare_bytes, self._is_reserve = self._size_for(0), True
+            self._start(lambda: self._place_reserve(is_new=True))
 
-    def _start_spare(self, rate: float) -> None:
+    def _on_slow_period(self, size: int, seconds: float, now: float) -> None:
+        if self._is_reserve and seconds >= _PERIOD_SECONDS and size <= STEP_BYTES_MIN:
+            # The batch was too small to be slow on a fast disk, and puts would time out during a measurement.
+            self._is_reserve = False
+            self._stop_filling.set()
+        is_due = now >= self._retry_at or seconds > _RETRY_SLOWDOWN * self._attempt_seconds
+        if not is_due or not self._is_idle or self.has_filled_spare:
+            return
+        self._retry_at, self._attempt_seconds = now + _RETRY_SECONDS, seconds
+        if self.has_reserve:
+            self._start(self._release_reserve_if_slow)
+        else:
+            rate = self._period_bytes / (now - self._period_began)
+            self._spare_bytes, self._is_reserve = self._size_for(rate), False
+            self._start(lambda: self._prepare(rate))
+
+    def _size_for(self, rate: float) -> int:
         size = max(int(rate * _SPARE_SECONDS), self._segment_bytes // _SPARE_SHARE_MIN)
-        self._spare_bytes = min(size, self._segment_bytes) // mmap.PAGESIZE * mmap.PAGESIZE
+        return min(size, self._segment_bytes) // mmap.PAGESIZE * mmap.PAGESIZE
+
+    def _start(self, task: Callable[[], int | None]) -> None:
         self._stop_filling.clear()
-        self._spare = in_background(lambda: self._prepare(rate))
+        self._spare = in_background(task)
+
+    def _has_capacity(self, extra_bytes: int = 0) -> bool:
+        needed = _FREE_SPACE_SEGMENTS * self._segment_bytes + extra_bytes
+        return self._files.free_bytes(self._directory) >= needed
 
     def _prepare(self, rate: float) -> int | None:
         self._name_sync.result()
         files, path, filled = self._files, str(self._spare_path), None
         self._spare_path.unlink(missing_ok=True)
         try:
-            has_capacity = (
-                files.free_bytes(self._directory) >= _FREE_SPACE_SEGMENTS * self._segment_bytes
-            )
-            if has_capacity and overwrites_in_place(self._directory):
+            if self._has_capacity() and overwrites_in_place(self._directory):
                 filled = create_spare(path, self._spare_bytes, rate, self._stop_filling)
+                self._is_measured_fast = filled is None and not self._stop_filling.is_set()
         except OSError as error:
             # The log works without a spare segment, for example if the disk is full or does not support direct I/O.
             if error.errno == errno.EIO:
@@ -128,11 +171,60 @@ class LogBackground:
         self._spare_path.unlink(missing_ok=True)
         return None
 
+    def _place_reserve(self, *, is_new: bool) -> int | None:
+        """Durably rename the reserve to ``next.tmp``. Only a failed sync of the log's directory is an error."""
+        self._name_sync.result()
+        self._spare_path.unlink(missing_ok=True)
+        is_placed = False
+        with suppress(OSError):
+            if not is_new or self._create_reserve():
+                self._reserve_path.rename(self._spare_path)
+                is_placed = True
+        if is_placed:
+            self._sync_directory()
+            return self._spare_bytes
+        with suppress(OSError):
+            self._reserve_path.unlink()
+        return None
+
+    def _create_reserve(self) -> bool:
+        size = self._spare_bytes
+        is_useful = self._has_capacity(size) and overwrites_in_place(self._directory)
+        return is_useful and create_reserve(str(self._reserve_path), size, self._stop_filling)
+
+    def _release_reserve_if_slow(self) -> int | None:
+        with suppress(OSError):
+            if measure_latency(str(self._spare_path), self._stop_filling) >= SLOW_SECONDS:
+                self._is_reserve = False
+            return self._spare_bytes
+        self._spare_path.unlink(missing_ok=True)
+        return None
+
+    def check_reserve(self) -> None:
+        """Give up the reserve if it was removed or the disk is nearly full. This also keeps its inode in the cache."""
+        with suppress(OSError):
+            if self.has_reserve and not (self._spare_path.exists() and self._has_capacity()):
+                self._spare_path.unlink(missing_ok=True)
+                self._spare, self._is_reserve = None, False
+
+    @property
+    def _is_idle(self) -> bool:
+        return self._spare is None or self._spare.done()
+
+    @property
+    def _is_filled(self) -> bool:
+        spare = self._spare
+        return spare is not None and spare.done() and spare.result() == self._spare_bytes
+
+    @property
+    def has_reserve(self) -> bool:
+        """Whether a filled spare segment is held back until the disk becomes slow."""
+        return self._is_filled and self._is_reserve
+
     @property
     def has_filled_spare(self) -> bool:
         """Whether a spare segment is ready and completely filled with zeros."""
-        spare = self._spare
-        return spare is not None and spare.done() and spare.result() == self._spare_bytes
+        return not self._is_reserve and self._is_filled
 
     def take_spare(self) -> int | None:
         """Stop filling, and return how many zeros the durable ``next.tmp`` holds, or None if there is no such file."""
@@ -140,8 +232,14 @@ class LogBackground:
         self._name_sync.result()
         if self._spare is None:
             return None
-        filled, self._spare = self._spare.result(), None
+        filled = self._spare.result()
+        self.check_reserve()
+        self._spare, self._reserve_at = None, 0.0
         if filled is None or not self._spare_path.exists():
+            self._is_reserve = False
+            return None
+        if self._is_reserve:
+            self._spare_path.rename(self._reserve_path)
             return None
         self._retry_at = 0.0
         return filled
@@ -149,6 +247,8 @@ class LogBackground:
     def sync_name(self, replaced: Segment | None) -> None:
         """Start making the active segment's name durable. ``replaced`` is the segment closed for a spare one."""
         self._name_sync = in_background(lambda: self._finish_switch(replaced))
+        if self._is_reserve:
+            self._start(lambda: self._place_reserve(is_new=False))
 
     def _finish_switch(self, replaced: Segment | None) -> None:
         if replaced is not None:

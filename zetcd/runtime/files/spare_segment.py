@@ -1,4 +1,4 @@
-"""Fills the file for the log's next segment with zeros, if the disk is slow enough for that to pay off.
+"""Fills the file for the log's next segment with zeros, and measures whether the disk is slow enough to need it.
 
 The first write to an allocated block changes the file's metadata, so its sync waits for the file system's journal.
 Overwriting zeros takes a single request. This module blocks on the disk, and runs in a thread of `log_background`.
@@ -11,7 +11,8 @@ import mmap
 import os
 import threading
 import time
-from contextlib import suppress
+from collections.abc import Iterator
+from contextlib import contextmanager, suppress
 from pathlib import Path
 from typing import Final
 
@@ -84,24 +85,49 @@ def create_spare(
 
     Return the number of bytes filled, or None if the disk is not slow. The caller must sync or remove the file.
     """
-    # Direct writes leave no dirty pages behind, and their duration is that of the disk.
-    descriptor = os.open(path, os.O_WRONLY | os.O_CREAT | os.O_EXCL | os.O_DIRECT, FILE_MODE)
-    try:
+    with _open_direct(path, os.O_CREAT | os.O_EXCL) as descriptor:
         os.posix_fallocate(descriptor, 0, size)
-        latency = _latency(descriptor, stop, is_synced=False)
-        if latency < SLOW_SECONDS:
-            # A disk with a write cache is slow only when the cache is flushed.
-            latency = _latency(descriptor, stop, is_synced=True)
+        latency = measure_latency(path, stop)
         if latency < SLOW_SECONDS:
             return None
-        pace, filled, pause = FillPacer(latency, log_bytes_per_second), 0, 0.0
-        while filled < size and not pace.is_bandwidth_low and not stop.wait(pause):
-            began = time.monotonic()
-            filled += _write_zeros(descriptor, min(pace.step_bytes, size - filled), filled)
-            pause = pace.record_write(time.monotonic() - began)
-        return filled
+        return _fill(descriptor, size, FillPacer(latency, log_bytes_per_second), stop)
+
+
+def create_reserve(path: str, size: int, stop: threading.Event) -> bool:
+    """Create and sync a file of ``size`` zeros on a fast disk. Return False if ``stop`` left it incomplete."""
+    with _open_direct(path, os.O_CREAT | os.O_EXCL) as descriptor:
+        os.posix_fallocate(descriptor, 0, size)
+        if _fill(descriptor, size, FillPacer(SLOW_SECONDS, 0), stop) < size:
+            return False
+        os.fdatasync(descriptor)
+        return True
+
+
+def measure_latency(path: str, stop: threading.Event) -> float:
+    """Return the disk's latency, measured by overwriting the first page of a file of zeros."""
+    with _open_direct(path) as descriptor:
+        latency = _latency(descriptor, stop, is_synced=False)
+        # A disk with a write cache is slow only when the cache is flushed.
+        return latency if latency >= SLOW_SECONDS else _latency(descriptor, stop, is_synced=True)
+
+
+@contextmanager
+def _open_direct(path: str, flags: int = 0) -> Iterator[int]:
+    # Direct writes leave no dirty pages behind, and their duration is that of the disk.
+    descriptor = os.open(path, os.O_WRONLY | os.O_DIRECT | flags, FILE_MODE)
+    try:
+        yield descriptor
     finally:
         os.close(descriptor)
+
+
+def _fill(descriptor: int, size: int, pace: FillPacer, stop: threading.Event) -> int:
+    filled, pause = 0, 0.0
+    while filled < size and not pace.is_bandwidth_low and not stop.wait(pause):
+        began = time.monotonic()
+        filled += _write_zeros(descriptor, min(pace.step_bytes, size - filled), filled)
+        pause = pace.record_write(time.monotonic() - began)
+    return filled
 
 
 def _latency(descriptor: int, stop: threading.Event, *, is_synced: bool) -> float:
