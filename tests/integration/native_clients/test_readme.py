@@ -2,12 +2,13 @@
 
 import os
 import re
-import subprocess
+import signal
 import sys
 from pathlib import Path
 
 import pytest
 
+from bench.systems.member import MemberProcess
 from tests.bounded import run_bounded
 from tests.environment import build_variables
 from tests.ports import free_ports
@@ -40,7 +41,7 @@ def ports(tmp_path):
     launch = re.findall(r"`(zetcd supervise \S+)`", README)[0].split()
     config = blocks("toml")[0].replace(':2379"', f':{etcd}"').replace(':2382"', f':{native}"')
     (tmp_path / launch[-1]).write_text(f'{config}listen-peer-urls = ["tcp://127.0.0.1:{peer}"]\n')
-    with subprocess.Popen(launch, cwd=tmp_path, env=os.environ | variables()) as member:
+    with MemberProcess(launch, directory=tmp_path, environment=os.environ | variables()) as member:
         try:
             for url in (f"tcp://127.0.0.1:{native}", f"http://127.0.0.1:{etcd}"):
                 wait = f"zetcdctl --endpoints {url} status --wait {PATIENCE_SECONDS:g}s"
@@ -48,7 +49,7 @@ def ports(tmp_path):
                 run(["sh", "-c", f"{wait} || [ $? = 20 ]"], tmp_path)
             yield etcd, native
         finally:
-            member.terminate()
+            member.end(signal.SIGTERM, PATIENCE_SECONDS)
 
 
 def test_the_shell_example_reads_what_it_wrote(ports, tmp_path):
