@@ -53,7 +53,7 @@ MODULES: Final = {
 }
 
 #: Low-priority actors, which get about a third of the normal CPU share on a busy core. Their work, such as checking
-#: passwords and copying the store, is CPU-intensive but not urgent. They also do not preempt a running process when they
+#: passwords and copying the store, is CPU-intensive but not urgent. They do not preempt other processes when they
 #: wake up (docs/decisions/0091-consensus-runs-first.md).
 _LOW_PRIORITY: Final = frozenset({ActorRole.PASSWORD, ActorRole.SNAPSHOT})
 _LOW_PRIORITY_NICE: Final = 5
