@@ -20,6 +20,8 @@ from functools import cache
 from pathlib import Path
 from typing import NamedTuple, Self
 
+from zetcd.runtime.files.memory_file import create_memory_file
+
 _SOURCE = Path(__file__).with_name("device.c")
 _MAKE = {
     "ext4": ("mkfs.ext4", "-qF", "-b4096", "-Elazy_itable_init=0,lazy_journal_init=1"),
@@ -77,7 +79,7 @@ class Device:
         self.path.mkdir(parents=True, exist_ok=True)
         if os.path.ismount(self.path):
             raise DeviceFailed(f"{path} is already a mount point")
-        self._image = os.fdopen(os.memfd_create("device"), "r+b")
+        self._image = os.fdopen(create_memory_file(b""), "r+b")
         try:
             self._image.truncate(size_bytes)
             image = self._image.fileno()

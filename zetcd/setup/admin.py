@@ -21,6 +21,7 @@ from zetcd.common.keys import authority
 from zetcd.config.urls import HostPort
 from zetcd.errors import ExitCode, NotConnected, ZetcdError
 from zetcd.messages.cluster import Member
+from zetcd.runtime.files.memory_file import create_memory_file
 from zetcd.setup.report import SetupError
 from zetcd.setup.secret import Authority, ClusterSecret, Generation
 
@@ -35,9 +36,7 @@ _OTHER_HOST: Final = (62, 64)
 @contextmanager
 def _memory_file(content: str) -> Iterator[str]:
     """Yield the path of an in-memory file that disappears when the process exits."""
-    with os.fdopen(os.memfd_create("zetcd"), "w") as file:
-        file.write(content)
-        file.flush()
+    with os.fdopen(create_memory_file(content.encode()), "rb") as file:
         yield f"/proc/self/fd/{file.fileno()}"
 
 

@@ -2,11 +2,11 @@
 
 from __future__ import annotations
 
-import os
 from pathlib import Path
 
 from zetcd.backup.stores.object_store import ObjectStore
 from zetcd.errors import CorruptArchive, NotArchived
+from zetcd.runtime.files.memory_file import create_memory_file
 from zetcd.setup import recovery
 from zetcd.setup.report import SetupError
 
@@ -38,6 +38,5 @@ def disk_key_file(store: ObjectStore, cluster_id: int, recovery_file: Path) -> s
         secret = recovery.read_archived_secret(store, deposits[-1], recovery_file)
     except SetupError as error:
         raise CorruptArchive(str(error)) from None
-    descriptor = os.memfd_create("zetcd")
-    os.write(descriptor, "".join(f"{each}\n" for each in secret.disk_keys).encode())
+    descriptor = create_memory_file("".join(f"{each}\n" for each in secret.disk_keys).encode())
     return f"/proc/self/fd/{descriptor}"
