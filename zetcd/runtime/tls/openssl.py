@@ -8,9 +8,10 @@ from __future__ import annotations
 
 import _ssl
 import ctypes
+import mmap
 import ssl
 import sys
-from ctypes import POINTER, c_char_p, c_int, c_long, c_uint32, c_void_p
+from ctypes import POINTER, c_char_p, c_int, c_long, c_size_t, c_uint32, c_void_p
 from functools import cache
 from typing import Final
 
@@ -42,9 +43,12 @@ _FUNCTIONS: Final = {
     "ERR_clear_error": (None, ()),
     "SSL_CTX_get_cert_store": (c_void_p, (c_void_p,)),
     "X509_STORE_set_check_issued": (None, (c_void_p, _CheckIssued)),
+    "SSL_CTX_get_options": (c_uint32, (c_void_p,)),
+    "msync": (c_int, (c_void_p, c_size_t, c_int)),
 }
-#: Whether this interpreter is known to store the SSL_CTX pointer as the first field of `ssl.SSLContext`.
-_IS_LAYOUT_KNOWN: Final = sys.implementation.name == "cpython" and sys.version_info < (3, 15)
+#: An SSL_CTX is larger than this, and keeps its options within these first bytes.
+_CONTEXT_BYTES: Final = 512
+_MS_ASYNC: Final = 1
 
 
 @cache
@@ -103,9 +107,20 @@ def choose_issuers_by_signature(context: ssl.SSLContext) -> None:
     By default, OpenSSL tries only one of them unless their key identifiers differ.
     """
     library = _library()
-    if library is not None and _IS_LAYOUT_KNOWN:
-        handle = c_void_p.from_address(id(context) + object.__basicsize__)
+    if library is None or sys.implementation.name != "cpython":
+        return
+    # CPython keeps the SSL_CTX pointer in the object's first field, but does not promise to.
+    handle = c_size_t.from_address(id(context) + object.__basicsize__).value
+    if is_handle_of(context, handle):
         library.X509_STORE_set_check_issued(library.SSL_CTX_get_cert_store(handle), _CHECK_ISSUED)
+
+
+def is_handle_of(context: ssl.SSLContext, address: int) -> bool:
+    """Return whether ``address`` is in mapped memory and holds an SSL_CTX with the options of ``context``."""
+    library, offset = _library(), address % mmap.PAGESIZE
+    if library is None or library.msync(address - offset, offset + _CONTEXT_BYTES, _MS_ASYNC):
+        return False
+    return bool(library.SSL_CTX_get_options(address) == c_uint32(context.options).value)
 
 
 def _is_issuer(_context: int, certificate: int, issuer: int) -> bool:

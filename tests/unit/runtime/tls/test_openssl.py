@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import ctypes
 import shutil
 import ssl
 import subprocess
@@ -19,7 +20,7 @@ from zetcd.runtime.tls.certificate_files import (
     warn_of_weak_keys,
 )
 from zetcd.runtime.tls.contexts import check_files, client_side, server_side
-from zetcd.runtime.tls.openssl import allow_any_usage
+from zetcd.runtime.tls.openssl import allow_any_usage, is_handle_of
 
 needs_calls = pytest.mark.skipif(not allow_any_usage(), reason="OpenSSL is built into this Python")
 needs_command = pytest.mark.skipif(not shutil.which("openssl"), reason="needs the command openssl")
@@ -87,6 +88,12 @@ def test_both_authorities_of_one_name_are_tried_and_a_third_is_not_trusted(tmp_p
         assert refusal(server, old.issue("client"), trusted) == ""
         assert refusal(server, new.issue("client"), trusted) == ""
         assert "failed to verify" in refusal(server, stranger.issue("client"), trusted)
+
+
+def test_a_field_that_is_not_the_contexts_handle_is_recognized_without_a_crash():
+    context, other = ssl.SSLContext(ssl.PROTOCOL_TLS_CLIENT), ctypes.create_string_buffer(4096)
+    for field in (0, 1, 1 << 62, ctypes.addressof(other)):
+        assert not is_handle_of(context, field)
 
 
 def test_a_certificate_with_the_subject_of_its_authority_is_told_so(tmp_path):
