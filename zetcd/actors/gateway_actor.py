@@ -14,7 +14,9 @@ import zmq
 from zetcd.actors.actor import Actor, wait_and_run_once
 from zetcd.actors.gateway.node_side import INBOX, GatewayActor, gateway_options, neighbours
 from zetcd.actors.run import ActorContext
+from zetcd.config import Config
 from zetcd.config.native_urls import urls_of
+from zetcd.config.urls import is_secure, is_unix_socket
 from zetcd.errors import ExitCode, PortInUse
 from zetcd.gateway.native.gateway import NativeGateway
 from zetcd.gateway.native.session import Session
@@ -49,6 +51,10 @@ class NativeGatewayActor(GatewayActor[NativeGateway]):
         self._socket = socket
         self._keys = keys
         self._has_more_frames = False
+        #: Whether to warn, once per member, when authentication is found to be off.
+        self._may_warn = not setting.mailbox.address.instance and _skips_certificates(
+            setting.config
+        )
 
     def origin_of(self, request_id: int, credentials: Credentials) -> tuple[str, str]:
         """Return the protocol name and the session's client address."""
@@ -122,6 +128,19 @@ class NativeGatewayActor(GatewayActor[NativeGateway]):
                 full.add(routing_id)
                 core.send_failed(routing_id, frame, now, is_gone=result is SendResult.GONE)
 
+    def report(self, now: float) -> None:
+        """Report to the supervisor, and warn if this port lets clients avoid the etcd API's certificate check."""
+        if self._may_warn and self.is_ready and not self._core.service.identity.is_enabled:
+            self._may_warn = False
+            telemetry.get_logger().warning(
+                "clients of the native protocol need no certificate: unless authentication is on, anyone who "
+                "reaches its port can read and write everything",
+                listen_native_client_urls=self._config.listen_native_client_urls,
+                mend="list the allowed clients in native-client-keys-file, or close the port with "
+                "gateway.native-processes = 0",
+            )
+        super().report(now)
+
     def wait_seconds(self, now: float) -> float:
         """Return the number of seconds until work is due, or 0 if there are client frames to read."""
         return 0.0 if self._has_more_frames else super().wait_seconds(now)
@@ -130,6 +149,18 @@ class NativeGatewayActor(GatewayActor[NativeGateway]):
         """Close the store and the socket, waiting briefly for the goodbye frames to be sent."""
         super().close()
         self._socket.close(0 if self.is_running else 200)
+
+
+def _skips_certificates(config: Config) -> bool:
+    """Return whether the etcd API requires client certificates while a native port accepts any client."""
+    security = config.client_transport_security
+    urls = config.listen_client_urls + config.listen_client_http_urls + config.standby.listen_urls
+    return (
+        (security.client_cert_auth or bool(security.trusted_ca_file))
+        and any(map(is_secure, urls))
+        and not all(map(is_unix_socket, config.listen_native_client_urls))
+        and not config.native_client_keys_file
+    )
 
 
 def build(setting: ActorContext) -> tuple[Actor, Sequence[Pollable]]:

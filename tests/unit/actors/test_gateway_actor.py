@@ -8,6 +8,7 @@ from pathlib import Path
 import msgspec
 import pytest
 import zmq
+from structlog.testing import capture_logs
 
 from tests import waiting
 from tests.doubles.clock import ManualClock
@@ -19,12 +20,14 @@ from zetcd.actors.gateway_actor import NativeGatewayActor
 from zetcd.actors.run import ActorContext
 from zetcd.config import Config, parse_config
 from zetcd.core.apply import Applier, ApplierOptions
+from zetcd.core.apply.auth_tables import WritableAuthTables
 from zetcd.core.apply.tables import Identity, initialise
 from zetcd.core.lease import Lessor
 from zetcd.core.mvcc.state import load_state, save_state
 from zetcd.core.mvcc.store import StoreWriter
 from zetcd.errors import PortInUse
 from zetcd.gateway.native.gateway import NativeGateway
+from zetcd.messages.auth import AuthState
 from zetcd.messages.base import Message
 from zetcd.messages.client import (
     HEADER_BYTES,
@@ -85,10 +88,10 @@ _Everything = (
 class Node:
     """A node in which every actor except the gateway is faked."""
 
-    def __init__(self, directory: Path) -> None:
+    def __init__(self, directory: Path, settings: str = "") -> None:
         self.config: Config = parse_config(
             f'name = "a"\ndata-dir = "{directory}"\n'
-            'listen-native-client-urls = ["tcp://127.0.0.1:0"]\n'
+            f'listen-native-client-urls = ["tcp://127.0.0.1:0"]\n{settings}'
         )
         self.store = Path(self.config.store_dir())
         self.clock = ManualClock(10.0)
@@ -110,7 +113,7 @@ class Node:
         self.client.setsockopt(zmq.LINGER, 0)
         self.client.connect(self.config.listen_native_client_urls[0])
 
-    def make_store(self) -> None:
+    def make_store(self, *, has_users: bool = False) -> None:
         """Create a store with one key, as the apply actor would.
 
         The writer must be closed before a reader opens the store.
@@ -119,6 +122,9 @@ class Node:
         backend = LmdbBackend(self.store, map_bytes=self.config.map_bytes())
         initialise(backend, Identity(1, 1), ())
         Applier(backend, Lessor(), ApplierOptions(1))
+        if has_users:
+            with backend.write() as transaction:
+                WritableAuthTables(transaction).save_state(AuthState(is_enabled=True))
         backend.close()
 
     def turn(self, seconds: float = 0.0) -> None:
@@ -176,6 +182,26 @@ def test_it_is_ready_once_apply_has_spoken_and_the_store_is_open(node: Node) -> 
     node.send(APPLY, node.members())
     node.turn()
     assert node.actor.is_ready
+
+
+@pytest.mark.parametrize(
+    ("authority", "has_users", "count"), [("ca", False, 1), ("ca", True, 0), ("", False, 0)]
+)
+def test_a_port_that_avoids_certificates_is_warned_of_only_without_users(
+    tmp_path, authority, has_users, count
+):
+    settings = f"""listen-client-urls = "https://127.0.0.1:1"
+client-transport-security = {{cert-file = "crt", key-file = "key", trusted-ca-file = "{authority}"}}"""
+    node = Node(tmp_path, settings)
+    with capture_logs() as logs:
+        node.turn()
+        node.make_store(has_users=has_users)
+        node.send(APPLY, node.members())
+        for _ in range(3):
+            node.turn(5.0)
+    node.actor.close()
+    node.context.destroy(linger=0)
+    assert sum("listen_native_client_urls" in each for each in logs) == count
 
 
 def test_clients_wait_until_this_member_has_published_its_name(node: Node) -> None:

@@ -54,18 +54,6 @@ def _with_client_certificates(config: Config) -> Config:
         config = replace(config, client_transport_security=security)
     check_files(config, security, "client-transport-security")
     warn_of_weak_keys(security)
-    is_needed = security.client_cert_auth or bool(security.trusted_ca_file)
-    has_port = config.gateway.native_processes and not is_unix_socket(
-        config.listen_native_client_urls[0]
-    )
-    if is_needed and has_port and not config.native_client_keys_file:
-        log.warning(
-            "clients of the native protocol need no certificate: unless authentication is on, anyone who "
-            "reaches its port can read and write everything",
-            listen_native_client_urls=config.listen_native_client_urls,
-            mend="list the allowed clients in native-client-keys-file, or close the port with "
-            "gateway.native-processes = 0",
-        )
     return config
 
 

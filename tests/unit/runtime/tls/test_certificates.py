@@ -85,29 +85,6 @@ def test_without_https_nothing_is_read_or_said(tmp_path: Path) -> None:
     assert logs == []
 
 
-@pytest.mark.parametrize("processes", [0, 1])
-def test_an_open_port_beside_a_guarded_one_is_warned_of(tmp_path: Path, processes: int) -> None:
-    """Client certificates provide no protection if the native port accepts clients without them."""
-    authority = Authority(tmp_path / "authority")
-    issued = member_certificate(authority)
-    text = f"""listen-client-urls = "https://127.0.0.1:1"
-advertise-client-urls = "https://127.0.0.1:1"
-[gateway]
-native-processes = {processes}
-[client-transport-security]
-cert-file = "{issued.certificate}"
-key-file = "{issued.key}"
-client-cert-auth = true
-trusted-ca-file = "{authority.file}"
-"""
-    structlog.reset_defaults()
-    with capture_logs() as logs:
-        with_certificates(config_of(tmp_path, text))
-    warned = [each for each in logs if "listen_native_client_urls" in each]
-    assert len(warned) == processes
-    assert all("gateway.native-processes = 0" in each["mend"] for each in warned)
-
-
 def test_demanding_certificates_at_a_url_without_tls_is_warned_of() -> None:
     demanding = TransportSecurity(client_cert_auth=True)
     config = Config(client_transport_security=demanding, peer_transport_security=demanding)
