@@ -4,11 +4,12 @@ from __future__ import annotations
 
 import os
 import re
-from collections.abc import Iterable, Iterator
+import time
+from collections.abc import Callable, Iterable, Iterator
 from contextlib import contextmanager, suppress
 from datetime import timedelta
 from itertools import chain
-from typing import TYPE_CHECKING, Final, cast
+from typing import TYPE_CHECKING, Final, TypeVar, cast
 from urllib.parse import urlsplit
 
 import obstore
@@ -27,6 +28,7 @@ from zetcd.backup.stores.object_store import StoredObject
 from zetcd.errors import InvalidArgument
 
 if TYPE_CHECKING:
+    from obstore import PutMode
     from obstore.store import ClientConfig, RetryConfig, S3Config
 
 #: Objects larger than this are sent as multipart uploads.
@@ -40,6 +42,16 @@ NEEDS_CHECKSUM: Final = re.compile(r"Content-MD5|x-amz-checksum", re.IGNORECASE)
 NO_BUCKET: Final = re.compile(r"NoSuchBucket|ContainerNotFound|bucket does not exist")
 _DENIED: Final = re.compile(r"AccessDenied|PermissionDenied|status: 403")
 _UNSUPPORTED: Final = re.compile(r"NotImplemented|status: 501")
+#: Matches the responses with which a server asks its clients to try again later.
+_BUSY: Final = re.compile(r"status: (408|429|50[0234])")
+#: Google Cloud Storage accepts one write per second to each name.
+_BUSY_PAUSE_SECONDS: Final = 1.0
+#: obstore also retries failures that waiting does not cure, such as a wrong endpoint, so it gets only a few attempts.
+_QUICK_RETRIES: Final = 5
+#: A multipart upload cannot be repeated as a whole, so obstore retries each part until the time is up.
+_PART_RETRIES: Final = 1_000
+
+_T = TypeVar("_T")
 
 #: Maps error message patterns to explanations. The first match wins.
 _CAUSES: Final = tuple(
@@ -72,7 +84,8 @@ _CAUSES: Final = tuple(
         (NEEDS_CHECKSUM.pattern, "the bucket requires checksums (Object Lock): set AWS_CHECKSUM_ALGORITHM=sha256"),
         (r"QuotaExceeded|StorageFull|status: 507", "the object store is full: free up space or increase its quota"),
         (_DENIED.pattern,
-         "access is denied: the credentials must have list, read, write and delete permissions on this folder"),
+         ("access is denied: the credentials must have list, read, write and delete permissions on this folder, "
+          "and older Ceph servers also require s3:ListBucket on the whole bucket")),
         (_UNSUPPORTED.pattern,
          "the server does not support a required request: use a store that implements the S3 API"),
     )
@@ -106,12 +119,12 @@ class CloudStore:
             InvalidArgument: credentials are missing, or a setting is invalid.
         """
         self._url = url
+        self._seconds_max = seconds_max
         self._single_part_bytes = single_part_bytes
         scheme = urlsplit(url).scheme
         check_credentials(scheme, os.environ, may_ask_metadata=may_ask_metadata)
         self._options = cast("ClientConfig", client_options(scheme, os.environ))
         self._retries: RetryConfig = {
-            "max_retries": 5,
             "retry_timeout": timedelta(seconds=seconds_max),
             "backoff": {
                 "init_backoff": timedelta(milliseconds=100),
@@ -162,17 +175,29 @@ class CloudStore:
         self._s3["checksum_algorithm"] = "SHA256"
         self._store = self._open(self._options)
 
-    def _open(self, options: ClientConfig) -> LibraryStore:
+    def _open(self, options: ClientConfig, retries: int = _QUICK_RETRIES) -> LibraryStore:
+        retry: RetryConfig = {**self._retries, "max_retries": retries}
         if urlsplit(self._url).scheme != "s3":
-            return from_url(self._url, client_options=options, retry_config=self._retries)
-        return from_url(
-            self._url, config=self._s3, client_options=options, retry_config=self._retries
-        )
+            return from_url(self._url, client_options=options, retry_config=retry)
+        return from_url(self._url, config=self._s3, client_options=options, retry_config=retry)
 
-    def _store_for(self, bytes_count: int) -> LibraryStore:
-        """Return a store whose timeout allows a transfer of the given size to finish over a slow connection."""
+    def _options_for(self, bytes_count: int) -> ClientConfig:
+        """Return options whose timeout allows a transfer of the given size to finish over a slow connection."""
         timeout = longer_timeout(urlsplit(self._url).scheme, os.environ, bytes_count)
-        return self._open({**self._options, "timeout": timeout}) if timeout else self._store
+        return {**self._options, "timeout": timeout} if timeout else self._options
+
+    def _send(self, request: Callable[[LibraryStore], _T], bytes_count: int = 0) -> _T:
+        """Send a request, and repeat it for as long as the server is busy and time remains."""
+        options = self._options_for(bytes_count)
+        store = self._store if options is self._options else self._open(options)
+        deadline = time.monotonic() + self._seconds_max
+        while True:
+            try:
+                return request(store)
+            except BaseError as error:
+                if not _BUSY.search(str(error)) or time.monotonic() >= deadline:
+                    raise
+            time.sleep(_BUSY_PAUSE_SECONDS)
 
     def check(self, name: str) -> None:
         if self.put(name, [_CHECK_CONTENT]) and self.put(name, [_CHECK_CONTENT]):
@@ -224,8 +249,8 @@ class CloudStore:
             return False
         with self._translate_errors():
             try:
-                store = self._store_for(len(content))
-                obstore.put(store, name, content, mode="create" if is_conditional else "overwrite")
+                mode: PutMode = "create" if is_conditional else "overwrite"
+                self._send(lambda store: obstore.put(store, name, content, mode=mode), len(content))
             except AlreadyExistsError:
                 return False
             except BaseError as error:
@@ -252,7 +277,8 @@ class CloudStore:
 
         try:
             with self._translate_errors():
-                obstore.put(self._store_for(_PARTS_BYTES), name, noted(), use_multipart=True)
+                store = self._open(self._options_for(_PARTS_BYTES), _PART_RETRIES)
+                obstore.put(store, name, noted(), use_multipart=True)
         except Exception:
             if failures:
                 raise failures[0] from None
@@ -263,31 +289,35 @@ class CloudStore:
         if not size:
             return b""
         with self._translate_errors(is_of_object=True):
-            return bytes(obstore.get_range(self._store_for(size), name, start=offset, length=size))
+            return bytes(
+                self._send(lambda store: store.get_range(name, start=offset, length=size), size)
+            )
 
     def size(self, name: str) -> int:
         with self._translate_errors(is_of_object=True):
-            return obstore.head(self._store, name)["size"]
+            return self._send(lambda store: store.head(name))["size"]
 
     def list_objects(self, prefix: str = "") -> list[StoredObject]:
         # obstore can only list entire folders. The listing is sorted, so use an offset to skip the names that sort
         # before the prefix.
         folder, _, beginning = prefix.rpartition("/")
-        found: list[StoredObject] = []
+        offset = prefix if beginning else None
+
+        def list_folder(store: LibraryStore) -> list[StoredObject]:
+            chunks = obstore.list(store, folder or None, offset=offset, chunk_size=1000)
+            return [StoredObject(each["path"], each["size"]) for chunk in chunks for each in chunk]
+
         with self._translate_errors():
-            for chunk in obstore.list(
-                self._store, folder or None, offset=prefix if beginning else None, chunk_size=1000
-            ):
-                found += (StoredObject(each["path"], each["size"]) for each in chunk)
+            found = self._send(list_folder)
         return sorted(each for each in found if each.name.startswith(prefix))
 
     def folders(self) -> list[str]:
         with self._translate_errors():
-            return sorted(obstore.list_with_delimiter(self._store)["common_prefixes"])
+            return sorted(self._send(obstore.list_with_delimiter)["common_prefixes"])
 
     def delete(self, name: str) -> None:
         with suppress(FileNotFoundError), self._translate_errors(is_of_object=True):
-            obstore.delete(self._store, name)
+            self._send(lambda store: store.delete(name))
 
     def remove_leftovers(self) -> None:
         """Do nothing. Cleaning up incomplete uploads is left to the bucket's lifecycle rules."""

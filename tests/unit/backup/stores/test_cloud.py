@@ -3,14 +3,17 @@
 from __future__ import annotations
 
 import random
+import time
+from collections import Counter
 from collections.abc import Iterator
+from concurrent.futures import ThreadPoolExecutor
 from contextlib import closing
 from pathlib import Path
 
 import pytest
 from structlog.testing import capture_logs
 
-from tests.s3_server import FAULTS, S3Server
+from tests.s3_server import FAULTS, Answer, S3Server, s3_server
 from tests.unit.backup.archives import at, history_hash, ignored
 from tests.unit.backup.history import CLUSTER, History
 from tests.unit.backup.stores.conftest import SECRET
@@ -91,6 +94,85 @@ def test_an_archive_survives_a_bad_network(server: S3Server, tmp_path: Path) -> 
         ) as replay:
             assert history_hash(replay.backend, 0) == history_hash(history.backend, revision)
     history.close()
+
+
+class OneWritePerSecond(S3Server):
+    """Limits the writes to each name, as Google Cloud Storage does."""
+
+    def __init__(self):
+        super().__init__()
+        self.free_at = {}
+
+    def answer(self, method, path, head, body):
+        if method == "PUT":
+            if time.monotonic() < self.free_at.get(path, 0):
+                return Answer(429)
+            self.free_at[path] = time.monotonic() + 1
+        return super().answer(method, path, head, body)
+
+
+class Busy(S3Server):
+    """Refuses each request more often than obstore tries it. A multipart upload is refused only at its parts."""
+
+    def __init__(self):
+        super().__init__()
+        self.attempts = Counter()
+
+    def answer(self, method, path, head, body):
+        self.attempts[method, path] += 1
+        if self.attempts[method, path] <= 6 and (method == "PUT" or "large" not in path):
+            return Answer(429 if method == "PUT" else 503)
+        return super().answer(method, path, head, body)
+
+
+class OlderCeph(S3Server):
+    """Hides from credentials for one folder whether an object is missing."""
+
+    def answer(self, method, path, head, body):
+        answer = super().answer(method, path, head, body)
+        return Answer(403) if answer.status == 404 else answer
+
+
+@pytest.mark.usefixtures("server")
+def test_the_write_check_passes_under_a_limit_of_one_write_per_second(monkeypatch):
+    with s3_server(OneWritePerSecond) as limited:
+        monkeypatch.setenv("AWS_ENDPOINT_URL", limited.url)
+        cloud.CloudStore("s3://bucket").check("setup/write-check")
+        assert list(limited.objects) == ["setup/write-check"]
+
+
+@pytest.mark.usefixtures("server")
+def test_every_kind_of_request_outlasts_a_busy_server(monkeypatch):
+    with s3_server(Busy) as busy, ThreadPoolExecutor(7) as pool:
+        monkeypatch.setenv("AWS_ENDPOINT_URL", busy.url)
+        busy.objects = {"c/kept": b"12", "old": b""}
+        store = cloud.CloudStore("s3://bucket", single_part_bytes=1)
+        expected = {
+            pool.submit(store.put, "small", [b"1"]): True,
+            pool.submit(store.put, "large", [b"12"]): True,
+            pool.submit(store.read, "c/kept", 2): b"12",
+            pool.submit(store.size, "c/kept"): 2,
+            pool.submit(store.list_objects, "c/"): [StoredObject("c/kept", 2)],
+            pool.submit(store.folders): ["c"],
+            pool.submit(store.delete, "old"): None,
+        }
+        assert [each.result() for each in expected] == list(expected.values())
+        assert sorted(busy.objects) == ["c/kept", "large", "small"]
+
+
+def test_a_failure_that_waiting_does_not_cure_gets_few_attempts(server):
+    server.refusal = 507, "StorageFull"
+    with pytest.raises(OSError, match="StorageFull"):
+        cloud.CloudStore("s3://bucket").put("a", [b"1"])
+    assert len(server.seen) <= 6
+
+
+@pytest.mark.usefixtures("server")
+def test_a_403_for_a_missing_object_names_the_permission(monkeypatch):
+    with s3_server(OlderCeph) as ceph:
+        monkeypatch.setenv("AWS_ENDPOINT_URL", ceph.url)
+        with pytest.raises(PermissionError, match="s3:ListBucket"):
+            cloud.CloudStore("s3://bucket/prod").size("missing")
 
 
 def test_a_place_that_refuses_is_told_without_secrets(server: S3Server) -> None:
