@@ -70,12 +70,29 @@ def free_port_instructions(host: Host, etcd: LocalEtcd, layout: Layout) -> str:
 
 def cut_over(host: Host, etcd: LocalEtcd) -> str:
     """Return instructions for the last two steps of the migration."""
-    unit = _unit_of(host, etcd)
-    stop = f":\n  $ systemctl disable --now {shlex.quote(unit)} zetcd-standby" if unit else "."
     return (
         "Once zetcd is in front of etcd on every machine, run the cutover on one of the machines:\n"
         f"  $ zetcd standby cutover {shlex.quote(str(host.config_file))}\n"
-        f"When the command prints Done, stop etcd and the replicator on every machine{stop}"
+        f"{retire_instructions(_unit_of(host, etcd))}"
+    )
+
+
+def retire_instructions(unit: str) -> str:
+    """Return instructions for stopping etcd permanently.
+
+    A playbook enables a disabled unit again, and overwrites a mask with its own unit file, but leaves a drop-in alone.
+    systemd skips a unit whose condition fails without reporting an error, so the playbook continues.
+    """
+    stop = "When the command prints Done, stop etcd and the replicator on every machine"
+    if not unit:
+        return f"{stop}. Make sure that no playbook or reboot starts etcd again, because it would serve stale data."
+    folder = f"{_UNIT_DIRECTORIES[0]}/{unit}.service.d"
+    return (
+        f"{stop}, and keep playbooks from starting etcd again:\n"
+        f"  $ mkdir -p {folder}\n"
+        f"  $ printf '[Unit]\\nConditionPathExists=!/\\n' >{folder}/retired.conf\n"
+        f"  $ systemctl disable --now {unit} zetcd-standby\n"
+        f"If you ever go back to etcd, undo this with: rm {folder}/retired.conf && systemctl daemon-reload"
     )
 
 
