@@ -11,6 +11,7 @@ from tests.manual.procedures import ADDRESSES, Deployment
 
 ANSIBLE = ("ansible==11.13.0", "jmespath", "netaddr")
 _CONNECTION = {
+    "ansible_become": False,
     "ansible_ssh_executable": "/usr/local/bin/ssh",
     "ansible_ssh_transfer_method": "piped",
     "ansible_python_interpreter": "/usr/bin/python3",
@@ -76,6 +77,7 @@ class Kubespray(Playbooks):
             "etcd_download_url": "file:///srv/etcd.tar",
             "etcd_binary_checksum": f"sha256:{digest}",
             "local_release_dir": "/srv/releases",
+            "unsafe_show_logs": True,
             "is_fedora_coreos": False,
             "etcd_cluster_setup": True,
             "etcd_events_cluster_setup": False,
