@@ -1,0 +1,11 @@
+"""Checks that zetcd uses no function that conda-forge's Pythons lack, which are built for glibc 2.17."""
+
+import re
+from pathlib import Path
+
+MISSING = re.compile(r"\b(?:os|signal)\.(?:memfd_create|copy_file_range|pidfd_\w+)\b")
+
+
+def test_no_module_uses_a_function_that_conda_forge_lacks():
+    sources = Path(__file__).parents[2].glob("zetcd/**/*.py")
+    assert not [(each, name) for each in sources for name in MISSING.findall(each.read_text())]
