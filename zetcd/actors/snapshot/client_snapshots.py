@@ -44,8 +44,8 @@ IDLE_SECONDS_MAX: Final = 60.0
 #: How long a request waits for the store to become available. The store file is replaced at startup, during format
 #: conversion and during defragmentation.
 STORE_SECONDS_MAX: Final = 5.0
-#: The number of record bytes processed per step. A step of this size takes about half a millisecond.
-_STEP_BYTES: Final = 64 * 1024
+#: The number of record bytes processed per step. A step of this size takes about a millisecond.
+_STEP_BYTES: Final = 256 * 1024
 #: The maximum time by which a pause can overrun, because actors sleep in whole milliseconds. The extra time is deducted
 #: from the next pause.
 _LATE_SECONDS: Final = 0.001

@@ -60,7 +60,7 @@ class BoltWriter:
         """Create a writer that writes through ``pwrite(content, offset)``. The two meta pages are written last."""
         self._pwrite = pwrite
         self._next_page = _FIRST_PAGE
-        self._buffer = bytearray(PAGE.pack(_FREELIST, FREELIST_PAGE, 0, 0).ljust(PAGE_BYTES, b"\0"))
+        self._buffer = [PAGE.pack(_FREELIST, FREELIST_PAGE, 0, 0).ljust(PAGE_BYTES, b"\0")]
         self._buffer_offset = _FREELIST * PAGE_BYTES
         self._buckets: list[tuple[bytes, bytes, int]] = []
         self._name: bytes | None = None
@@ -166,36 +166,34 @@ class BoltWriter:
     # --- pages --------------------------------------------------------------------------------------
 
     def _write_leaf(self, leaf: _Leaf) -> int:
-        elements, content = bytearray(), bytearray()
+        elements, content = [], []
         position = LEAF_ELEMENT.size * len(leaf.pairs)
         for key, value, flags in leaf.pairs:
-            elements += LEAF_ELEMENT.pack(flags, position + len(content), len(key), len(value))
-            content += key
-            content += value
-            position -= LEAF_ELEMENT.size
-        return self._write_page(LEAF_PAGE, len(leaf.pairs), bytes(elements + content))
+            elements.append(LEAF_ELEMENT.pack(flags, position, len(key), len(value)))
+            content += [key, value]
+            position += len(key) + len(value) - LEAF_ELEMENT.size
+        return self._write_page(LEAF_PAGE, elements, content)
 
     def _write_branch(self, branch: _Branch) -> int:
-        elements, content = bytearray(), bytearray()
+        elements = []
         position = BRANCH_ELEMENT.size * len(branch.children)
         for key, page_id in branch.children:
-            elements += BRANCH_ELEMENT.pack(position + len(content), len(key), page_id)
-            content += key
-            position -= BRANCH_ELEMENT.size
-        return self._write_page(BRANCH_PAGE, len(branch.children), bytes(elements + content))
+            elements.append(BRANCH_ELEMENT.pack(position, len(key), page_id))
+            position += len(key) - BRANCH_ELEMENT.size
+        return self._write_page(BRANCH_PAGE, elements, [key for key, _ in branch.children])
 
-    def _write_page(self, flags: int, count: int, body: bytes) -> int:
-        page_id = self._next_page
-        pages = -(-(PAGE.size + len(body)) // PAGE_BYTES)
+    def _write_page(self, flags: int, elements: list[bytes], content: list[bytes]) -> int:
+        page_id, body = self._next_page, elements + content
+        size = PAGE.size + sum([len(each) for each in body])
+        pages = -(-size // PAGE_BYTES)
         self._next_page += pages
-        self._buffer += PAGE.pack(page_id, flags, count, pages - 1)
-        self._buffer += body
-        self._buffer += bytes(pages * PAGE_BYTES - PAGE.size - len(body))
-        if len(self._buffer) >= BUFFER_BYTES:
+        header = PAGE.pack(page_id, flags, len(elements), pages - 1)
+        self._buffer += [header, *body, bytes(pages * PAGE_BYTES - size)]
+        if self._next_page * PAGE_BYTES - self._buffer_offset >= BUFFER_BYTES:
             self._flush()
         return page_id
 
     def _flush(self) -> None:
-        self._pwrite(bytes(self._buffer), self._buffer_offset)
-        self._buffer_offset += len(self._buffer)
+        self._pwrite(b"".join(self._buffer), self._buffer_offset)
+        self._buffer_offset = self._next_page * PAGE_BYTES
         self._buffer.clear()
