@@ -7,7 +7,7 @@ it.
 
 from __future__ import annotations
 
-from collections import deque
+from collections import OrderedDict, deque
 from typing import Final
 
 from zetcd.gateway.pending import Pending
@@ -55,7 +55,7 @@ class ReadQueue:
         self._lanes: dict[int, deque[RunningRead]] = {}
         self._order: deque[int] = deque()
         #: Reads waiting to be retried, sorted by `RunningRead.retry_at`.
-        self._waiting: deque[RunningRead] = deque()
+        self._waiting: OrderedDict[Pending, RunningRead] = OrderedDict()
         self._holders: dict[RunningRead, None] = {}
         self._largest: RunningRead | None = None
         self.held_bytes = 0
@@ -72,12 +72,17 @@ class ReadQueue:
     def retry_later(self, response: RunningRead, now: float) -> None:
         """Queue a read to be retried after a short delay."""
         response.retry_at = now + RETRY_SECONDS
-        self._waiting.append(response)
+        self._waiting[response.pending] = response
+
+    def resume(self, pending: Pending) -> None:
+        """Requeue a waiting read before its retry is due."""
+        if pending in self._waiting:
+            self.add(self._waiting.pop(pending))
 
     def wake(self, now: float, answers_max: int) -> None:
         """Requeue the reads that are due for a retry."""
-        while self._waiting and answers_max and self._waiting[0].retry_at <= now:
-            self.add(self._waiting.popleft())
+        while self._waiting and answers_max and self._retry_at() <= now:
+            self.add(self._waiting.popitem(last=False)[1])
             answers_max -= 1
 
     def take(self) -> RunningRead | None:
@@ -95,9 +100,10 @@ class ReadQueue:
 
     def wake_at(self) -> float:
         """Return the time at which the next read can run, or infinity if no reads are queued."""
-        if self._order:
-            return 0.0
-        return self._waiting[0].retry_at if self._waiting else float("inf")
+        return 0.0 if self._order else self._retry_at()
+
+    def _retry_at(self) -> float:
+        return next(iter(self._waiting.values())).retry_at if self._waiting else float("inf")
 
     # --- memory -----------------------------------------------------------------------------------
 

@@ -153,6 +153,10 @@ class ReadServer:
         """Queue a read that does not have to wait for a read index."""
         self._ready.append(pending)
 
+    def resume(self, pending: Pending) -> None:
+        """Continue a paused read, because its client has consumed the earlier parts."""
+        self._queue.resume(pending)
+
     def add_probe(self, pending: Pending) -> None:
         """Queue a single-key read that only checks whether the store is readable.
 

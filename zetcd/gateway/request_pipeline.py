@@ -165,6 +165,10 @@ class RequestPipeline:
             self._queues.rounds.add(pending)
         self._timeouts.record(pending)
 
+    def resume_read(self, pending: Pending) -> None:
+        """See `ReadServer.resume`."""
+        self._queues.reads.resume(pending)
+
     # --- node events ----------------------------------------------------------------------------
 
     def step(self, message: Message, now: float) -> None:

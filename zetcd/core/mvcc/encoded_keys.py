@@ -12,16 +12,24 @@ from typing import Final
 
 from zetcd.core.mvcc.range_order import read_changes, value_batch_size
 from zetcd.core.mvcc.reading import ReadContext
-from zetcd.core.mvcc.view import IndexHit
+from zetcd.core.mvcc.revision import ENTRY_FLAGS
+from zetcd.core.mvcc.view import IndexHit, View
 from zetcd.messages.kv import KeyValue
 
 #: The cache is cleared when it reaches this size.
 BYTES_MAX: Final = 16 * 1024 * 1024
+#: A range adds only its first keys to the cache, up to this size, so that it does not evict its own entries.
+_RANGE_BYTES_MAX: Final = BYTES_MAX * 7 // 8
 #: Memory overhead of each cache entry, excluding the encoded data.
 _KEY_COST_BYTES: Final = 200
 #: Maximum size of a cached key-value pair. Larger pairs are not cached, because encoding them costs little more than
 #: copying them.
 _CACHED_BYTES_MAX: Final = 8 * 1024
+
+
+def fits_cache(keys_count: int, size: int) -> bool:
+    """Return whether a range that has returned this many keys and bytes may still add to the cache."""
+    return size + _KEY_COST_BYTES * keys_count < _RANGE_BYTES_MAX
 
 
 class _Encoded:
@@ -38,20 +46,21 @@ class _Encoded:
 class EncodedKeys:
     """A cache that maps index entries to encoded key-value pairs."""
 
-    __slots__ = ("_cache", "_encode", "held_bytes")
+    __slots__ = ("_cache", "encode", "held_bytes")
 
     def __init__(self, encode: Callable[[KeyValue], bytes]) -> None:
         """Create an empty cache that uses ``encode`` to encode each key-value pair."""
-        self._encode = encode
+        self.encode = encode
         self._cache: dict[bytes, _Encoded] = {}
         self.held_bytes = 0
 
     def read(
-        self, reading: ReadContext, found: list[IndexHit], bytes_max: int
+        self, reading: ReadContext, found: list[IndexHit], bytes_max: int, *, caches: bool = True
     ) -> tuple[list[bytes], int]:
         """Encode items from the start of ``found`` up to the size limit. Return the pairs and their total size.
 
-        The result is limited to ``bytes_max``, but always contains at least one pair.
+        The result is limited to ``bytes_max``, but always contains at least one pair. New encodings are added to the
+        cache only if ``caches`` is set.
         """
         kept = self._cache
         known = [kept.get(entry) for _, entry in found]
@@ -60,12 +69,24 @@ class EncodedKeys:
         for position, each in enumerate(known):
             if each is None:
                 end = min(len(found), position + value_batch_size(total, position, bytes_max))
-                each = self._fill(reading, found, known, range(position, end))
+                each = self._fill(reading, found, known, range(position, end), caches)
             if total + each.size > bytes_max and encoded_kvs:
                 break
             total += each.size
             encoded_kvs.append(each.encoded_kv)
         return encoded_kvs, total
+
+    def read_keys(self, view: View, found: list[IndexHit], *, caches: bool) -> list[bytes]:
+        """Encode all items of ``found`` without their values. They are cached under a shortened index entry."""
+        encoded_kvs: list[bytes] = []
+        for key, entry in found:
+            each = self._cache.get(entry[:ENTRY_FLAGS])
+            if each is None:
+                each = _Encoded(self.encode(view.key_only(key, entry)), len(key))
+                if caches:
+                    self._add_to_cache(entry[:ENTRY_FLAGS], each)
+            encoded_kvs.append(each.encoded_kv)
+        return encoded_kvs
 
     def _fill(
         self,
@@ -73,13 +94,15 @@ class EncodedKeys:
         found: list[IndexHit],
         known: list[_Encoded | None],
         portion: range,
+        caches: bool,
     ) -> _Encoded:
         """Read and encode the keys in ``portion`` that are missing from ``known``. Return the first new encoding."""
         missing = [at for at in portion if known[at] is None]
         for number, kv in enumerate(read_changes(reading, [found[at] for at in missing])):
             at = missing[number]
-            each = known[at] = _Encoded(self._encode(kv), len(kv.key) + len(kv.value))
-            self._add_to_cache(found[at][1], each)
+            each = known[at] = _Encoded(self.encode(kv), len(kv.key) + len(kv.value))
+            if caches:
+                self._add_to_cache(found[at][1], each)
         first = known[missing[0]]
         assert first is not None
         return first

@@ -11,7 +11,7 @@ from dataclasses import dataclass
 from typing import Final
 
 from zetcd.common.scalars import Revision, Term
-from zetcd.core.mvcc.encoded_keys import EncodedKeys
+from zetcd.core.mvcc.encoded_keys import EncodedKeys, fits_cache
 from zetcd.core.mvcc.index_key import has_plain_bounds
 from zetcd.core.mvcc.key_count import BLOCK_KEYS
 from zetcd.core.mvcc.key_scan import KeyScan
@@ -158,8 +158,8 @@ class RangeCursor:
             is_pinned: Whether to pin the revision at the first step. If False, the store must not change between steps,
                 and a read at the current revision sees the changes in the open write transaction.
             sort_bytes_max: The memory limit for sorting. Larger sorts are done in multiple passes.
-            encoded: An optional cache of encoded keys. If given, results that include values and are in key order are
-                returned in `encoded_kvs` instead of `RangeChunk.kvs`.
+            encoded: An optional cache of encoded keys. If given, results that are in key order are returned in
+                `encoded_kvs` instead of `RangeChunk.kvs`.
         """
         self._request = request
         self._is_pinned = is_pinned
@@ -174,14 +174,14 @@ class RangeCursor:
         self._sorted = SortedKeys(reading, request) if is_sorted else None
         is_list = not (self._needs_all or is_descending or request.count_only)
         self._counts = counts if is_list else None
-        self._encoded = None if is_sorted or request.keys_only else encoded
+        self._encoded = None if is_sorted else encoded
         #: The encoded key-value pairs produced by the latest step.
         self.encoded_kvs: list[bytes] = []
         #: The total size of the keys and values in ``encoded_kvs``.
         self.encoded_bytes = 0
         #: Keys that have been selected for the response, but whose values have not been read yet.
         self._selected: list[IndexHit] = []
-        self._returned_count = 0
+        self._returned_count = self._encoded_total = 0
         self._last_key = b""
         self._is_counting = request.count_only
         self._has_more = False
@@ -272,8 +272,7 @@ class RangeCursor:
         keys_only = self._request.keys_only
         kvs: list[KeyValue] = []
         if self._encoded is not None:
-            self.encoded_kvs, self.encoded_bytes = self._encoded.read(reading, found, bytes_max)
-            reading.work += self.encoded_bytes // BYTES_PER_WORK
+            self._encode(self._encoded, found, bytes_max)
         elif keys_only and self._sorted is None and not _has_lease(found):
             kvs = list(reading.view.kvs(found, keys_only=True))
         else:
@@ -287,6 +286,21 @@ class RangeCursor:
         if count:
             self._last_key = found[count - 1][0]
         return tuple(kvs)
+
+    def _encode(self, encoded: EncodedKeys, found: list[IndexHit], bytes_max: int) -> None:
+        """Set `encoded_kvs` and `encoded_bytes` from the first items of ``found``."""
+        reading, caches = self._reading, fits_cache(self._returned_count, self._encoded_total)
+        if not self._request.keys_only:
+            pairs, size = encoded.read(reading, found, bytes_max, caches=caches)
+        else:
+            if _has_lease(found):
+                pairs = [encoded.encode(_without_value(kv)) for kv in self._read(found, bytes_max)]
+            else:
+                pairs = encoded.read_keys(reading.view, found, caches=caches)
+            size = sum([len(key) for key, _ in found[: len(pairs)]])
+        self.encoded_kvs, self.encoded_bytes = pairs, size
+        self._encoded_total += size
+        reading.work += size // BYTES_PER_WORK
 
     def _read(self, found: list[IndexHit], bytes_max: int) -> list[KeyValue]:
         recent = self._recent if self._sorted is None else None

@@ -229,7 +229,7 @@ class View:
     def kvs(self, found: Sequence[IndexHit], *, keys_only: bool = False) -> tuple[KeyValue, ...]:
         """Return the key-value pairs for ``found``. If ``keys_only`` is set, the values are left empty."""
         if keys_only:
-            return tuple([self._key_only(key, entry) for key, entry in found])
+            return tuple([self.key_only(key, entry) for key, entry in found])
         heads = [unpack_entry(entry) for _, entry in found]
         records = self.records(
             found, [pack_key(MAIN_MAX - head[0], SUB_MAX - head[1]) for head in heads]
@@ -285,7 +285,7 @@ class View:
         if not is_same:
             raise self.index.damaged("an index entry points to the wrong record")
 
-    def _key_only(self, key: bytes, entry: bytes) -> KeyValue:
+    def key_only(self, key: bytes, entry: bytes) -> KeyValue:
         """Build a `KeyValue` with an empty value. The record is read only if the key has a lease."""
         main, _, create_revision, version, flags = unpack_entry(entry)
         lease = lease_of(self.record(key, entry)) if flags & HAS_LEASE else 0

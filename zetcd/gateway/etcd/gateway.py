@@ -493,6 +493,8 @@ class EtcdGateway(ProtocolGateway):
             self._watch.writable(token)
             self._keep_alives.writable(token)
             self._recipes.writable(token)
+            if (pending := self._replies.find(token)) is not None:
+                self.service.resume_read(pending)
 
     # --- node events ------------------------------------------------------------------------------
 

@@ -1,9 +1,8 @@
 """Sends range responses, which may be too large to hold in the gateway's memory.
 
-gRPC messages are length-prefixed, so a range response cannot be sent until its size is known. Responses up to
-`BUFFERED_BYTES_MAX` are buffered and sent all at once. Larger ranges are read twice. The first pass only computes the
-size, and the second pass reads at the same revision and sends each part as it goes. As a result, a range of any size
-only needs enough memory for one part and one queue.
+gRPC messages are length-prefixed, so a range response cannot be sent until its size is known. A response is buffered
+if it fits within the limits below. Otherwise, the range is read twice. The first pass only computes the size, and the
+second pass reads at the same revision and sends each part as it goes, so it only needs memory for one part and a queue.
 
 The revision may be compacted during the second pass. If that happens on a gRPC call, the message is padded to its
 declared length so that the client can read the error status that follows. HTTP sends the status before the body, so for
@@ -15,7 +14,7 @@ RangeStream does not need a second pass, because it sends each part as a separat
 
 from __future__ import annotations
 
-from collections.abc import Callable
+from collections.abc import Callable, Sequence
 from dataclasses import dataclass, field
 from functools import partial
 from typing import Final, cast
@@ -54,10 +53,12 @@ from zetcd.messages.kv import (
     TxnResponse,
 )
 
-#: Maximum size of a response that is buffered in memory. Larger ranges are read twice.
+#: Maximum size of a response that is joined and sent all at once.
 BUFFERED_BYTES_MAX: Final = 4 * 1024 * 1024
+#: A larger gRPC response is buffered only while all buffered and queued output stays within this size.
+LARGE_BUFFERED_BYTES_MAX: Final = 16 * BUFFERED_BYTES_MAX
 #: Maximum total size of all buffered responses. Once this is exceeded, smaller ranges are also read twice.
-TOTAL_BUFFERED_BYTES_MAX: Final = 16 * BUFFERED_BYTES_MAX
+TOTAL_BUFFERED_BYTES_MAX: Final = 20 * BUFFERED_BYTES_MAX
 #: Protobuf tag of the only field in RangeStreamResponse.
 _RANGE_RESPONSE_TAG: Final = b"\x0a"
 #: Tag and contents of the padding field. Its field number is unused in RangeResponse.
@@ -106,19 +107,23 @@ class RangeResponder(EncodedRangeRecipient):
     def part(self, pending: Pending, part: RangeResponse) -> bool:
         """Buffer part of the response. If the response is too large to buffer, only record the part's size."""
         collected = self._collected.setdefault(pending.request_id, _CollectedParts())
-        encoded = b"".join(kv_chunks(part))
-        collected.size += len(encoded)
+        chunks = kv_chunks(part)
+        size = sum([len(chunk) for chunk in chunks])
+        collected.size += size
         pending.parts_bytes = collected.size
         if collected.chunks is not None:
-            collected.chunks.append(encoded)
-            self._buffered_bytes += len(encoded)
-            if (
-                collected.size > BUFFERED_BYTES_MAX
-                or self._buffered_bytes > TOTAL_BUFFERED_BYTES_MAX
-            ):
+            collected.chunks.append(b"".join(chunks))
+            self._buffered_bytes += size
+            if not self._can_buffer(pending.request_id, collected.size):
                 self._buffered_bytes -= collected.size
                 collected.chunks = None
         return True
+
+    def _can_buffer(self, token: int, size: int) -> bool:
+        if size <= BUFFERED_BYTES_MAX:
+            return self._buffered_bytes <= TOTAL_BUFFERED_BYTES_MAX
+        held_bytes = self._buffered_bytes + self._outbox.stream_bytes
+        return token < HTTP_TOKENS and held_bytes <= LARGE_BUFFERED_BYTES_MAX
 
     def _take_collected(self, token: int) -> _CollectedParts | None:
         collected = self._collected.pop(token, None)
@@ -141,7 +146,7 @@ class RangeResponder(EncodedRangeRecipient):
         total = len(header) + collected.size + len(end)
         self._traffic.sent(pending, total)
         if collected.chunks is not None:
-            self._transport.respond_unary(token, b"".join((header, *collected.chunks, end)))
+            self._send_buffered(token, [header, *collected.chunks, end], total)
             return
         if total > MESSAGE_BYTES_MAX:
             self._transport.finish(token, too_large(total))
@@ -157,6 +162,15 @@ class RangeResponder(EncodedRangeRecipient):
             self._transport, self._outbox, self._responses, send_parts
         )
         self._resubmit(token, TxnRequest(success=(again,)), responder, pending.credentials)
+
+    def _send_buffered(self, token: int, parts: list[bytes], total: int) -> None:
+        if total <= BUFFERED_BYTES_MAX or token >= HTTP_TOKENS:
+            self._transport.respond_unary(token, b"".join(parts))
+            return
+        self._transport.begin_message(token, total)
+        for part in parts:
+            self._outbox.send_part(token, part)
+        self._outbox.finish(token)
 
     def _send_parts(self, pending: Pending, revision: Revision, header: bytes, total: int) -> None:
         """Send the response's length prefix, then read the range again at ``revision`` and send its keys."""
@@ -278,20 +292,22 @@ class RangeStreamResponder(RangeStreamRecipient):
         """Send a part of the response, or return False if the client's queue is full."""
         if self._outbox.is_full(pending.request_id):
             return False
-        self._send(pending, b"".join(kv_chunks(part)))
+        self._send(pending, kv_chunks(part))
         return True
 
     def on_response(self, pending: Pending, response: Message) -> None:
         """Send the last part."""
-        self._send(pending, self._responses.range(cast(RangeResponse, response)))
+        self._send(pending, [self._responses.range(cast(RangeResponse, response))])
         self._outbox.finish(pending.request_id)
 
     def failed(self, pending: Pending, error: ZetcdError) -> None:
         self._outbox.finish(pending.request_id, status_of(error))
 
-    def _send(self, pending: Pending, fields: bytes) -> None:
-        self._traffic.sent(pending, len(fields))
-        self._outbox.send(pending.request_id, _RANGE_RESPONSE_TAG + varint(len(fields)) + fields)
+    def _send(self, pending: Pending, fields: Sequence[bytes]) -> None:
+        size = sum([len(each) for each in fields])
+        self._traffic.sent(pending, size)
+        message = b"".join([_RANGE_RESPONSE_TAG, varint(size), *fields])
+        self._outbox.send(pending.request_id, message)
 
 
 def can_stream(request: RangeRequest) -> bool:

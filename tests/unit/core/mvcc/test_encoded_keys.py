@@ -2,6 +2,8 @@
 
 from __future__ import annotations
 
+from itertools import product
+
 from hypothesis import given
 from hypothesis import strategies as st
 
@@ -31,7 +33,7 @@ def steps(store, encoded, request, keys_max=100, bytes_max=1 << 30):
 
 
 @given(
-    st.lists(st.tuples(KEYS, st.none() | st.binary(max_size=40)), max_size=15),
+    st.lists(st.tuples(KEYS, st.none() | st.binary(max_size=40), st.integers(0, 1)), max_size=15),
     st.integers(0, 4),
     st.sampled_from(SortOrder),
     st.integers(1, 5),
@@ -39,10 +41,10 @@ def steps(store, encoded, request, keys_max=100, bytes_max=1 << 30):
 )
 def test_every_revision_is_listed_as_without_encoding(changes, limit, order, keys_max, bytes_max):
     store, encoded = SmallStore(), EncodedKeys(encode)
-    for key, value in changes:
-        store.delete(key) if value is None else store.put(key, value)
-    for revision in range(store.state.current_revision + 1):
-        request = RangeRequest(b"\0", b"\0", limit, revision, order)
+    for key, value, lease in changes:
+        store.delete(key) if value is None else store.put(key, value, lease=lease)
+    for revision, keys_only in product(range(store.state.current_revision + 1), (True, False)):
+        request = RangeRequest(b"\0", b"\0", limit, revision, order, keys_only=keys_only)
         with store.view() as view:
             wanted = execute_range(view, request)
         made, last = steps(store, encoded, request, keys_max, bytes_max)
@@ -50,7 +52,9 @@ def test_every_revision_is_listed_as_without_encoding(changes, limit, order, key
             map(encode, wanted.kvs)
         )
         assert sum(size for _, size in made) == sum(len(kv.key + kv.value) for kv in wanted.kvs)
-        assert all(size <= bytes_max or len(encoded_kvs) == 1 for encoded_kvs, size in made)
+        assert keys_only or all(
+            size <= bytes_max or len(encoded_kvs) == 1 for encoded_kvs, size in made
+        )
         assert (last.more, last.count) == (wanted.more, wanted.count)
 
 
@@ -70,6 +74,19 @@ def test_only_what_has_changed_or_is_large_is_encoded_again() -> None:
     store.put(b"k07", b"new")
     steps(store, encoded, EVERYTHING)
     assert written == [b"k07", b"large"]
+
+
+def test_a_list_larger_than_the_cache_finds_its_first_keys_again():
+    written = []
+    store, encoded = SmallStore(), EncodedKeys(lambda kv: written.append(kv.key) or kv.value)
+    keys = [b"k%04d" % number for number in range(BYTES_MAX // 6_000)]
+    for key in keys:
+        store.put(key, bytes(8_000))
+    steps(store, encoded, EVERYTHING)
+    written.clear()
+    steps(store, encoded, EVERYTHING)
+    assert 0 < len(written) < len(keys) // 2
+    assert written == keys[-len(written) :]
 
 
 def test_what_is_kept_has_a_limit() -> None:

@@ -1,7 +1,6 @@
 """Tests for large range responses.
 
-Responses are buffered up to a per-response limit and a total limit. A range that exceeds either limit is read twice
-instead.
+Responses are buffered while they fit within the gateway's limits. Other ranges are read twice.
 """
 
 from __future__ import annotations
@@ -104,10 +103,39 @@ def test_the_header_of_a_stream_comes_with_its_last_keys(limit):
     assert keys == [b"k%06d" % number for number in range(limit or 100)]
 
 
+def test_a_large_list_is_read_once_unless_stalled_clients_hold_the_buffer():
+    stage, value = EtcdStage(), bytes(1_000_000)
+    stage.fill(10, value)
+    whole = stage.call("KV/Range", pb.RangeRequest(**ALL), pb.RangeResponse)
+    assert [(kv.key, kv.value) for kv in whole.kvs] == [(b"k%06d" % n, value) for n in range(10)]
+    assert stage.gateway.facts()["read_twice"] == 0
+    stalled = ranges.LARGE_BUFFERED_BYTES_MAX // whole.ByteSize() + 3
+    for _ in range(stalled):
+        stage.begin(stage.peer(reads=False), "KV/Range", pb.RangeRequest(**ALL))
+        for _ in range(20):
+            stage.turn()
+            stage.confirm_reads()
+    assert 0 < stage.gateway.facts()["read_twice"] <= 3
+
+
+def test_a_stream_continues_as_soon_as_its_client_has_read():
+    stage = EtcdStage()
+    stage.fill(8, bytes(1_000_000))
+    peer = stage.peer()
+    stream = stage.begin(peer, "KV/RangeStream", pb.RangeRequest(**ALL))
+    # The clock stands still, so no retry ever comes due.
+    for _ in range(200):
+        stage.turn()
+        stage.confirm_reads()
+    parts = stage.messages(peer, stream, pb.RangeStreamResponse)
+    assert sum(len(each.range_response.kvs) for each in parts) == 8
+
+
 @pytest.fixture
 def large(monkeypatch):
     """Return a stage with enough keys that listing them requires two passes."""
     monkeypatch.setattr(ranges, "BUFFERED_BYTES_MAX", 10_000)
+    monkeypatch.setattr(ranges, "LARGE_BUFFERED_BYTES_MAX", 10_000)
     stage = EtcdStage(options_of(fragment_bytes=4096))
     stage.fill(3_000, bytes(100))
     return stage
