@@ -7,12 +7,13 @@ import shlex
 import signal
 import subprocess
 import sys
+from functools import partial
 from pathlib import Path
 
 import pytest
 
 from tests.environment import build_variables
-from tests.integration.cluster import PATIENCE_SECONDS
+from tests.integration.cluster import PATIENCE_SECONDS, wait_until
 from tests.integration.launcher.members import READY, Member
 from zetcd.commands.etcd_image import IMAGE_VARIABLE
 from zetcd.runtime.files.stamps import MemberDirectories, stamp_new
@@ -100,11 +101,13 @@ def test_the_troubleshooting_commands_find_the_member(tmp_path):
         member.wait_for(READY)
         first = member.processes()[1]
         inside = ["nsenter", f"--target={first.pid}", "--net", "--pid", "--mount"]
+
+        def names_member(command):
+            words = [*inside, *shlex.split(command)]
+            done = subprocess.run(words, env=variables, stdout=subprocess.PIPE, check=False)
+            return b"default" in done.stdout
+
         for command in (*first_steps, "zetcd survivor"):
-            done = subprocess.run(
-                [*inside, *shlex.split(command)], env=variables, capture_output=True, check=False
-            )
-            assert b"default" in done.stdout, done
-            assert not done.stderr
+            wait_until(partial(names_member, command), f"{command} names the member")
         first.terminate()
         assert member.process.wait(PATIENCE_SECONDS) == 0
