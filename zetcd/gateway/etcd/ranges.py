@@ -55,10 +55,11 @@ from zetcd.messages.kv import (
 
 #: Maximum size of a response that is joined and sent all at once.
 BUFFERED_BYTES_MAX: Final = 4 * 1024 * 1024
-#: A larger gRPC response is buffered only while all buffered and queued output stays within this size.
-LARGE_BUFFERED_BYTES_MAX: Final = 16 * BUFFERED_BYTES_MAX
+#: A larger gRPC response is buffered only while all buffered and queued output stays within this size. One response
+#: may use half of it.
+LARGE_BUFFERED_BYTES_MAX: Final = 24 * BUFFERED_BYTES_MAX
 #: Maximum total size of all buffered responses. Once this is exceeded, smaller ranges are also read twice.
-TOTAL_BUFFERED_BYTES_MAX: Final = 20 * BUFFERED_BYTES_MAX
+TOTAL_BUFFERED_BYTES_MAX: Final = 28 * BUFFERED_BYTES_MAX
 #: Protobuf tag of the only field in RangeStreamResponse.
 _RANGE_RESPONSE_TAG: Final = b"\x0a"
 #: Tag and contents of the padding field. Its field number is unused in RangeResponse.
@@ -123,7 +124,7 @@ class RangeResponder(EncodedRangeRecipient):
         if size <= BUFFERED_BYTES_MAX:
             return self._buffered_bytes <= TOTAL_BUFFERED_BYTES_MAX
         held_bytes = self._buffered_bytes + self._outbox.stream_bytes
-        return token < HTTP_TOKENS and held_bytes <= LARGE_BUFFERED_BYTES_MAX
+        return token < HTTP_TOKENS and max(held_bytes, 2 * size) <= LARGE_BUFFERED_BYTES_MAX
 
     def _take_collected(self, token: int) -> _CollectedParts | None:
         collected = self._collected.pop(token, None)
