@@ -131,8 +131,8 @@ def result_in_words(runs: list[Run], seconds: float) -> str:
         passed = [f"stays up at {run.largest_delay:,} ms"] if run.largest_delay else []
         failed = [] if run.is_up else [f"fails at {max(run.results):,} ms"]
         untried = ", the longest delay tried" if run.is_up else ""
-        sentences.append(f"With {run.system}, it {' and '.join(passed + failed)}{untried}.")
-    first = f"Under a Kubernetes control plane, the delay of each disk request rises every {seconds:g} s."
+        sentences.append(f"With {run.system}, Kubernetes {' and '.join(passed + failed)}{untried}.")
+    first = f"A control plane runs for {seconds:g} s at each of several disk delays."
     return " ".join([first, *sentences]) if sentences else ""
 
 

@@ -67,6 +67,7 @@ def _sentences(cells: Mapping[Row, Sequence[str]], plan: Plan) -> Iterator[str]:
         theirs, ours = (
             "fails" if c == "failed" else f"takes {c} ms" for c in cells[parts.BUSY_PUT]
         )
+        theirs = theirs if ours == "fails" else theirs.removeprefix("takes ")
         yield f"On a busy host, a single member's median put {ours} with zetcd and {theirs} with etcd."
     if parts.MEMORY in cells:
         theirs, ours = cells[parts.MEMORY]

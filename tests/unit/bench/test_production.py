@@ -68,9 +68,9 @@ def test_a_wrong_argument_is_named(argument, error, capsys, monkeypatch):
 @pytest.mark.parametrize(
     ("tried", "passed", "ending"),
     [
-        ([100], 0, "it fails at 100 ms."),
-        ([100, 500], 100, "it stays up at 100 ms and fails at 500 ms."),
-        ([100, 500], 500, "it stays up at 500 ms, the longest delay tried."),
+        ([100], 0, "Kubernetes fails at 100 ms."),
+        ([100, 500], 100, "Kubernetes stays up at 100 ms and fails at 500 ms."),
+        ([100, 500], 500, "Kubernetes stays up at 500 ms, the longest delay tried."),
     ],
 )
 def test_the_control_planes_result_names_only_delays_that_were_tried(tried, passed, ending):
