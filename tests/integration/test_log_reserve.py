@@ -96,6 +96,16 @@ def test_the_log_switches_to_a_reserve_each_time_that_the_disk_slows(device, cou
                 assert b"on a slow disk" in reserve.read()
 
 
+def test_the_switch_to_the_reserve_takes_two_syncs(device, monkeypatch):
+    synced, fdatasync = [], os.fdatasync
+    with opened(device.path) as log:
+        report_batches(log)
+        report_batches(log, 1, 1.0)
+        monkeypatch.setattr(os, "fdatasync", lambda file: synced.append(fdatasync(file)))
+        append(log, "on a slow disk")
+        assert (log.segments_count, len(synced)) == (2, 2)
+
+
 def test_a_full_disk_gets_the_space_of_the_reserve_back(device):
     with opened(device.path) as log, (device.path / "filler").open("wb") as filler:
         report_batches(log)

@@ -34,8 +34,8 @@ DURABILITY: Final = (
         (
             Edit(
                 _LOG_STORAGE,
-                "        self._sync(self._current_file())\n        self._is_sync_due = False",
-                "        self._is_sync_due = False",
+                "            self._sync(self._current_file())\n            self._record_synced()",
+                "            self._record_synced()",
             ),
         ),
     ),

@@ -58,6 +58,9 @@ _UNUSED_SHARE_MAX: Final = 4
 _RETRY_SECONDS: Final = 30.0
 #: The next attempt is made sooner if a batch takes this many times as long as the one that caused the last attempt.
 _RETRY_SLOWDOWN: Final = 4
+#: On a very slow disk, the directory is synced this long after a switch, unless something waits for that. The sync can
+#: delay a batch, and the puts in the next batch have already waited for the switch.
+_NAME_DELAY_SECONDS: Final = 3.0
 
 
 class LogBackground:
@@ -75,6 +78,8 @@ class LogBackground:
         self._is_closed = False
         self._name_sync: Future[None] = Future()
         self._name_sync.set_result(None)
+        self._name_wanted = threading.Event()
+        self._is_very_slow = False
         #: The number of zeros in the spare segment. The result is None if the attempt left no file.
         self._spare: Future[int | None] | None = None
         self._spare_bytes = 0
@@ -104,6 +109,7 @@ class LogBackground:
         """Record how long a batch took to write and sync, and prepare the spare segment that suits the disk."""
         now = time.monotonic()
         self._batches += 1
+        self._is_very_slow = seconds >= _PERIOD_SECONDS
         if seconds >= SLOW_SECONDS and self._batches > _STARTUP_BATCHES:
             self._period_seconds += seconds
             self._period_bytes += size
@@ -122,7 +128,7 @@ class LogBackground:
             self._start(lambda: self._place_reserve(is_new=True))
 
     def _on_slow_period(self, size: int, seconds: float, now: float) -> None:
-        if self._is_reserve and seconds >= _PERIOD_SECONDS and size <= STEP_BYTES_MIN:
+        if self._is_reserve and self._is_very_slow and size <= STEP_BYTES_MIN:
             # The batch was too small to be slow on a fast disk, and puts would time out during a measurement.
             self._is_reserve = False
             self._stop_filling.set()
@@ -143,6 +149,7 @@ class LogBackground:
 
     def _start(self, task: Callable[[], int | None]) -> None:
         self._stop_filling.clear()
+        self._name_wanted.set()
         self._spare = in_background(task)
 
     def _has_capacity(self, extra_bytes: int = 0) -> bool:
@@ -229,6 +236,7 @@ class LogBackground:
     def take_spare(self) -> int | None:
         """Stop filling, and return how many zeros the durable ``next.tmp`` holds, or None if there is no such file."""
         self._stop_filling.set()
+        self._name_wanted.set()
         self._name_sync.result()
         if self._spare is None:
             return None
@@ -246,12 +254,15 @@ class LogBackground:
 
     def sync_name(self, replaced: Segment | None) -> None:
         """Start making the active segment's name durable. ``replaced`` is the segment closed for a spare one."""
+        if self._is_very_slow:
+            self._name_wanted.clear()
         self._name_sync = in_background(lambda: self._finish_switch(replaced))
         if self._is_reserve:
             self._start(lambda: self._place_reserve(is_new=False))
 
     def _finish_switch(self, replaced: Segment | None) -> None:
         if replaced is not None:
+            self._name_wanted.wait(_NAME_DELAY_SECONDS)
             # The log's retention limits count only batches, so nothing else bounds the space in segments closed early.
             header, end = replaced.header, replaced.end.offset
             if header.segment_bytes - end > header.segment_bytes // _UNUSED_SHARE_MAX:
@@ -291,6 +302,7 @@ class LogBackground:
 
     def wait(self) -> None:
         """Wait until all renames and deletions are durable or have failed; see `check`."""
+        self._name_wanted.set()
         wait([self._name_sync])
         self._removals.join()
 
@@ -298,6 +310,7 @@ class LogBackground:
         """Abandon the remaining work. Operations in progress are awaited, because they need the log's lock."""
         self._is_closed = True
         self._stop_filling.set()
+        self._name_wanted.set()
         self._removals.put("")
         for task in (self._name_sync, self._spare, self._remover):
             if task is not None:

@@ -104,6 +104,8 @@ class LogStorage:
         self._zeroed_end = 0
         self._batch_bytes = 0
         self._is_sync_due = False
+        #: Whether the newest batch began a segment, which has already made it durable.
+        self._has_cut = False
         self._has_failed = False
         #: The total size of the batches written since the newest checkpoint mark first appeared in the log.
         self._bytes_after_mark = found.bytes_after_mark
@@ -265,10 +267,11 @@ class LogStorage:
         """
         self._refuse_after_failure()
         assert self._is_sync_due, "there is no batch to sync"
-        self._sync(self._current_file())
+        if not self._has_cut:
+            self._sync(self._current_file())
+            self._record_synced()
         self._is_sync_due = False
         self._check_background()
-        self._record_synced()
 
     def record_duration(self, seconds: float) -> None:
         """Record how long the last batch took to write and sync, which decides whether a spare segment is prepared."""
@@ -305,7 +308,8 @@ class LogStorage:
             )
         segment = self._segments[max(self._segments)]
         try:
-            if self._is_cut_due(segment, draft.length):
+            self._has_cut = self._is_cut_due(segment, draft.length)
+            if self._has_cut:
                 segment = self._cut(segment, draft)
             else:
                 self._write_batch(segment, draft)
@@ -338,7 +342,9 @@ class LogStorage:
             raise InvariantViolation(
                 f"refusing to write an invalid batch: {error.detail}"
             ) from None
-        self._count_bytes(marked_index, draft.length)
+        if self._index.snapshot.index != marked_index:
+            self._bytes_after_mark = 0
+        self._bytes_after_mark += draft.length
         batch = encode_batch(draft, segment.end, last_index=self._index.last_index)
         self._extend(self._current_file(), segment, batch)
 
@@ -357,15 +363,6 @@ class LogStorage:
             file.pwrite(content, offset)
         except OSError as error:
             self._fail(error)
-
-    def _count_bytes(self, marked_index: Index, batch_bytes: int) -> None:
-        """Add a batch's size to the number of bytes written since the latest checkpoint mark.
-
-        ``marked_index`` is the index of the latest mark before the batch was replayed.
-        """
-        if self._index.snapshot.index != marked_index:
-            self._bytes_after_mark = 0
-        self._bytes_after_mark += batch_bytes
 
     # --- segments ------------------------------------------------------------------------------
 
@@ -398,6 +395,8 @@ class LogStorage:
         self._extend(full, segment, trailer)
         self._sync(full)
         full.close()
+        if draft is not None:
+            self._record_synced()  # After the rename, this would wait behind the directory's sync.
         self._rename_prepared(following.header, segment if zeroed else None)
         self._zeroed_end = zeroed or 0
         return following
