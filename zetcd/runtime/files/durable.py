@@ -24,6 +24,8 @@ FILE_MODE: Final = 0o600
 _RESERVE_SHARE: Final = 20
 #: The maximum amount of disk space to reserve for the log and the store.
 _RESERVE_BYTES_MAX: Final = 64 * 1024 * 1024
+#: How many zeros `OSFile.preallocate` writes at a time.
+_ZEROS_BYTES: Final = 1024 * 1024
 #: The most that `OSFile.prefetch` reads, which is a log segment of the default size.
 _PREFETCH_BYTES_MAX: Final = 64 * 1024 * 1024
 
@@ -182,7 +184,14 @@ class OSFile:
         self._call(os.fdatasync)
 
     def preallocate(self, size: int) -> None:
-        self._call(os.posix_fallocate, 0, size)
+        try:
+            self._call(os.posix_fallocate, 0, size)
+        except OSError as error:
+            if error.errno != errno.EOPNOTSUPP:
+                raise
+            # On a file system without fallocate, glibc writes zeros, but musl leaves that to the caller.
+            for offset in range(self.size(), size, _ZEROS_BYTES):
+                self.pwrite(bytes(min(_ZEROS_BYTES, size - offset)), offset)
 
     def drop_cache(self, offset: int = 0, size: int = 0) -> None:
         """Try to evict a range from the page cache. A size of 0 means the rest of the file.

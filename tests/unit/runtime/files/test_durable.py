@@ -5,6 +5,8 @@ The in-memory file system also simulates the loss of unsynced data.
 
 from __future__ import annotations
 
+import errno
+import os
 import stat
 from pathlib import Path
 
@@ -24,6 +26,19 @@ def directory(system: FileSystem, tmp_path: Path) -> str:
     path = str(tmp_path / "a" / "b")
     system.make_directory(path)
     return path
+
+
+def test_a_file_grows_without_fallocate_and_keeps_its_content(tmp_path, monkeypatch):
+    def refuse_as_musl(*_):
+        raise OSError(errno.EOPNOTSUPP, "not supported")
+
+    monkeypatch.setattr(os, "posix_fallocate", refuse_as_musl)
+    file = OSFileSystem().open(f"{tmp_path}/f", is_new=True)
+    file.pwrite(b"kept", 0)
+    for size in (1_500_000, 2):
+        file.preallocate(size)
+    file.close()
+    assert (tmp_path / "f").read_bytes() == b"kept".ljust(1_500_000, b"\0")
 
 
 def test_what_is_written_is_read(system: FileSystem, directory: str) -> None:
