@@ -136,7 +136,7 @@ def test_a_request_that_is_too_large_is_refused_and_the_connection_stays(
 
 @pytest.fixture(scope="module")
 def big_list(etcd_cluster: Cluster) -> tuple[int, int]:
-    """Fill kv/big/ with more data than the server buffers, and return the key count and value size."""
+    """Fill kv/big/ with more data than is sent at once, and return the key count and value size."""
     count, size = 48, 256 * 1024
     with_leader = EtcdClient(f"127.0.0.1:{etcd_cluster.leader().client_port}")
     for number in range(count):
@@ -145,7 +145,7 @@ def big_list(etcd_cluster: Cluster) -> tuple[int, int]:
     return count, size
 
 
-def test_a_list_larger_than_what_is_held_arrives_whole(
+def test_a_list_that_is_sent_in_parts_arrives_whole(
     client: EtcdClient, big_list: tuple[int, int]
 ) -> None:
     count, size = big_list

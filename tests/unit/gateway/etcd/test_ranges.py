@@ -118,6 +118,15 @@ def test_a_large_list_is_read_once_unless_stalled_clients_hold_the_buffer():
     assert 0 < stage.gateway.facts()["read_twice"] <= 3
 
 
+def test_a_list_beyond_the_buffer_is_read_twice_and_arrives_whole():
+    stage, value = EtcdStage(), bytes(1_000_000)
+    count = ranges.LARGE_BUFFERED_BYTES_MAX // 2 // len(value) + 3
+    stage.fill(count, value)
+    whole = stage.call("KV/Range", pb.RangeRequest(**ALL), pb.RangeResponse)
+    assert [kv.key for kv in whole.kvs if kv.value == value] == [b"k%06d" % n for n in range(count)]
+    assert stage.gateway.facts()["read_twice"] == 1
+
+
 def test_a_stream_continues_as_soon_as_its_client_has_read():
     stage = EtcdStage()
     stage.fill(8, bytes(1_000_000))
