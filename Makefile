@@ -86,10 +86,10 @@ LONG_SUITES := test-overlapping test-properties test-races mutants search fuzz f
 LONG_SUITES += sim sim:MILD=1 sim:UPGRADE=1 sim:MEETING=1 sim:REPAIR=1 sim:STALL=1 sim-operator
 LONG_SUITES += robustness damage disk-faults layouts lifecycle cutovers failovers
 LONG_SUITES += test-setup test-recovery setup-sequences disasters test-sources test-load test-frameworks test-s3 clients test-install
-LONG_SUITES += test-compose test-kubernetes
+LONG_SUITES += test-compose test-vm test-kubernetes
 # These long suites need cgroup v1, so the nightly workflow omits them on a runner that lacks it.
 # `layouts` limits memory in a nested cgroup, which v2 forbids below a cgroup that has processes.
-CGROUP_V1_SUITES := layouts test-compose test-kubernetes
+CGROUP_V1_SUITES := layouts test-compose test-vm test-kubernetes
 # Unlike SEED, which replays one seed, FIRST_SEED moves a suite's whole range of seeds.
 FIRST_SEED ?=
 first_seed = $(or $(SEED),$(FIRST_SEED))
@@ -468,6 +468,10 @@ charts: $(VENV)/.dev-stamp ## check the Helm charts, shell scripts and the CI wo
 .PHONY: test-compose
 test-compose: $(VENV)/.dev-stamp ## run Compose services and Patroni on the built image with containerd, as root
 	@exec $(BIN)/python -m pytest -v -m compose tests/compose $(PYTEST)
+
+.PHONY: test-vm
+test-vm: $(VENV)/.dev-stamp ## run init, Docker Compose and an upgrade on an emulated Debian machine, as root (MATCH=upgrade)
+	@exec $(BIN)/python -m pytest -v -m vm tests/vm $(if $(MATCH),-k "$(MATCH)") $(PYTEST)
 
 .PHONY: test-kubernetes
 test-kubernetes: $(VENV)/.dev-stamp ## run the scenarios on a real Kubernetes cluster in local Linux namespaces, as root (MATCH=chart)

@@ -41,6 +41,7 @@ _ONLY_IF_ASKED = {
     "kubernetes": "kubernetes",
     "sources": "sources",
     "systemd": "systemd",
+    "vm": "vm",
 }
 #: The default timeout for tests that use real processes. It is only meant to catch hung tests.
 _INTEGRATION_SECONDS = 300

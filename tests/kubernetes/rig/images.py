@@ -80,9 +80,7 @@ class Images:
             buildah tag {REGISTRY}/etcd:{KUBEADM_TAG} {variant}
             buildah tag {RELEASE_NAME} {plain}""",
         )
-        unreleased = self.directory.glob(f"*zetcd*{'[0-9a-f]' * len(tag)}.tar")
-        for old in sorted(unreleased, key=os.path.getmtime)[:-_ARCHIVES_KEPT]:
-            old.unlink()
+        self._remove_old_archives()
         return plain, variant
 
     def released(self, release, sources):
@@ -93,10 +91,24 @@ class Images:
         self._build(name, script, {"/project": (sources, "ro")})
         return name
 
+    def from_wheel(self, name, context):
+        """Build the image that replaces etcd's, with the wheel in ``dist/release`` of a build context."""
+        self._remove_old_archives()
+        self._base()
+        script = f"""cd /project; buildah build --layers --file deploy/Containerfile --target kubeadm --tag {name} \
+            --build-arg BASE={_BASE} --build-arg COMPILE=0 --build-arg WHEELS=1 ."""
+        self._build(name, script, {"/project": (context, "ro")})
+        return name
+
     def export(self, name):
         """Write the archive for an image that has already been built."""
         self._build(name, "")
         return name
+
+    def _remove_old_archives(self):
+        unreleased = self.directory.glob(f"*zetcd*{'[0-9a-f]' * 12}.tar")
+        for old in sorted(unreleased, key=os.path.getmtime)[:-_ARCHIVES_KEPT]:
+            old.unlink()
 
     def _base(self):
         """Build a substitute for the Debian base image, in which pip trusts the same CAs as the host."""
