@@ -118,6 +118,17 @@ def test_a_full_disk_gets_the_space_of_the_reserve_back(device):
         append(log, _LARGE)
 
 
+@pytest.mark.parametrize("harm", [os.unlink, lambda path: os.truncate(path, 1000)])
+def test_a_reserve_that_was_removed_or_truncated_is_given_up(device, harm):
+    with opened(device.path) as log:
+        report_batches(log)
+        harm(device.path / PREPARED_NAME)
+        append(log, _LARGE)
+        append(log, _LARGE)
+        report_batches(log, 0)
+        assert not list(device.path.glob("*.tmp"))
+
+
 @pytest.mark.parametrize("call", ["posix_fallocate", "pwrite", "fdatasync", "rename"])
 def test_a_failure_to_create_the_reserve_stops_nothing(tmp_path, monkeypatch, call):
     def fail(*_):

@@ -208,10 +208,13 @@ class LogBackground:
         return None
 
     def check_reserve(self) -> None:
-        """Give up the reserve if it was removed or the disk is nearly full. This also keeps its inode in the cache."""
+        """Give up the reserve if it was removed or resized, or the disk is nearly full. This keeps its inode cached."""
+        path, size = self._spare_path, self._spare_bytes
         with suppress(OSError):
-            if self.has_reserve and not (self._spare_path.exists() and self._has_capacity()):
-                self._spare_path.unlink(missing_ok=True)
+            if not self.has_reserve:
+                return
+            if not (path.exists() and path.stat().st_size == size and self._has_capacity()):
+                path.unlink(missing_ok=True)
                 self._spare, self._is_reserve = None, False
 
     @property
