@@ -45,6 +45,7 @@ from zetcd.gateway.transport.http_server import HttpServer
 from zetcd.messages.node import MetricSample, Shutdown
 from zetcd.messages.state import GatewayActorState
 from zetcd.runtime.pass_through import PassThrough
+from zetcd.runtime.processes.memory import Memory
 from zetcd.runtime.sockets.inlet import Pollable
 from zetcd.runtime.tls.certificate_files import certificate_metrics
 
@@ -399,7 +400,9 @@ def build(setting: ActorContext) -> tuple[Actor, Sequence[Pollable]]:
     config, mailbox = setting.config, setting.mailbox
     listeners = bound_listeners(config)
     options = replace(
-        gateway_options(config, mailbox.address, mailbox.incarnation), server_version=API_VERSION
+        gateway_options(config, mailbox.address, mailbox.incarnation),
+        server_version=API_VERSION,
+        free_bytes=Memory().free_bytes(0) // config.gateway.etcd_processes,
     )
     message_bytes = message_bytes_max(options)
     limits = with_client_limits(config, transport_options(options))

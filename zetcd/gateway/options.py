@@ -67,6 +67,8 @@ class GatewayOptions:
     defects: Defects = field(default_factory=Defects)
     #: Encodes one key of a range result in the protocol's wire format. If None, results are returned as `KeyValue`s.
     encode_key: Callable[[KeyValue], bytes] | None = None
+    #: This gateway's share of the memory that was free when it started. It limits the buffer for large lists.
+    free_bytes: int = 0
 
     @property
     def origin(self) -> Origin:

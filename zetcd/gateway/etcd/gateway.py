@@ -181,7 +181,9 @@ class EtcdGateway(ProtocolGateway):
             transport, outbox, self._replies, self._responses, self._submit
         )
         self._recipes = Recipes(transport, outbox, self._replies, self.watches, self._submit_step)
-        self._ranges = RangeResponder(transport, outbox, self._responses, self._submit, traffic)
+        self._ranges = RangeResponder(
+            transport, outbox, self._responses, self._submit, traffic, free_bytes=options.free_bytes
+        )
         self._unary = self._unary_by_method(methods)
         self._recipe_starters = {methods[path]: starter for path, starter in RECIPES.items()}
         self._counted_as = {methods[path]: COUNTED_AS[path] for path in RECIPES}

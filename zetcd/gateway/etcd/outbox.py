@@ -29,6 +29,8 @@ STREAM_BYTES_MAX: Final = 256 * 1024 * 1024
 RESPONSE_BYTES_MAX: Final = 128 * 1024 * 1024
 #: A client is considered stalled if it has not read anything for this long.
 STALL_SECONDS: Final = 3.0
+#: A buffered list is dropped if its client has not read anything for this long.
+_WHOLE_STALL_SECONDS: Final = 15.0
 #: The memory overhead of each queued job, in bytes.
 _JOB_BYTES: Final = 512
 
@@ -75,6 +77,8 @@ class Outbox:
         self._stream_bytes_max = stream_bytes_max
         self._waiting: dict[int, _QueuedOutput] = {}
         self._due: dict[int, _QueuedOutput] = {}
+        #: The calls of `send_whole` that may still have queued output. The range buffer limits their number.
+        self._whole: list[int] = []
         self._now = 0.0
         self.stream_bytes = 0
         self.response_bytes = 0
@@ -99,6 +103,13 @@ class Outbox:
         """Send the next part of the current message, or queue it if the transport's buffer is full."""
         if token in self._waiting or self.transport.send_part(token, part) is SendResult.FULL:
             self._enqueue(self._waiting_of(token, True, False), part, len(part))
+
+    def send_whole(self, token: int, parts: list[bytes]) -> None:
+        """Send all parts of the current message and finish the call, which fails if its client stops reading."""
+        for part in parts:
+            self.send_part(token, part)
+        self.finish(token)
+        self._whole.append(token)
 
     def send_later(self, token: int, job: Job, size: int) -> None:
         """Queue a job that produces messages. ``size`` is the job's memory usage."""
@@ -184,7 +195,17 @@ class Outbox:
                 self.on_defect(token, error)
         if self.stream_bytes > self._stream_bytes_max or self.response_bytes > RESPONSE_BYTES_MAX:
             self._shed(now)
+        if self._whole:
+            self._end_stalled(now)
         return emptied
+
+    def _end_stalled(self, now: float) -> None:
+        self._whole = [token for token in self._whole if token in self._waiting]
+        for token in self._whole:
+            waiting = self._waiting.get(token)
+            if waiting is not None and now - waiting.progress_at > _WHOLE_STALL_SECONDS:
+                detail = f"the client has read nothing for {_WHOLE_STALL_SECONDS:g} s"
+                self._on_overflow(token, ClientTooSlow(detail))
 
     def _step(self, waiting: _QueuedOutput) -> int:
         """Run one step of a call's first job, and return the cost of that step."""

@@ -55,11 +55,12 @@ from zetcd.messages.kv import (
 
 #: Maximum size of a response that is joined and sent all at once.
 BUFFERED_BYTES_MAX: Final = 4 * 1024 * 1024
-#: A larger gRPC response is buffered only while all buffered and queued output stays within this size. One response
-#: may use half of it.
+#: Maximum total size of the buffered responses. Once this is exceeded, smaller ranges are also read twice.
+TOTAL_BUFFERED_BYTES_MAX: Final = 16 * BUFFERED_BYTES_MAX
+#: The largest buffer for larger gRPC responses. Queued output counts against it, and one response may use half of it.
 LARGE_BUFFERED_BYTES_MAX: Final = 24 * BUFFERED_BYTES_MAX
-#: Maximum total size of all buffered responses. Once this is exceeded, smaller ranges are also read twice.
-TOTAL_BUFFERED_BYTES_MAX: Final = 28 * BUFFERED_BYTES_MAX
+#: That buffer takes at most one part in this many of the free memory.
+_FREE_MEMORY_SHARE: Final = 16
 #: Protobuf tag of the only field in RangeStreamResponse.
 _RANGE_RESPONSE_TAG: Final = b"\x0a"
 #: Tag and contents of the padding field. Its field number is unused in RangeResponse.
@@ -94,7 +95,10 @@ class RangeResponder(EncodedRangeRecipient):
         responses: ResponseEncoder,
         resubmit: Resubmit,
         traffic: TrafficSampler,
+        *,
+        free_bytes: int = 0,
     ) -> None:
+        self._large_bytes_max = min(LARGE_BUFFERED_BYTES_MAX, free_bytes // _FREE_MEMORY_SHARE)
         self._transport = transport
         self._outbox = outbox
         self._responses = responses
@@ -122,9 +126,9 @@ class RangeResponder(EncodedRangeRecipient):
 
     def _can_buffer(self, token: int, size: int) -> bool:
         if size <= BUFFERED_BYTES_MAX:
-            return self._buffered_bytes <= TOTAL_BUFFERED_BYTES_MAX
+            return self._buffered_bytes <= TOTAL_BUFFERED_BYTES_MAX + self._large_bytes_max // 2
         held_bytes = self._buffered_bytes + self._outbox.stream_bytes
-        return token < HTTP_TOKENS and max(held_bytes, 2 * size) <= LARGE_BUFFERED_BYTES_MAX
+        return token < HTTP_TOKENS and max(held_bytes, 2 * size) <= self._large_bytes_max
 
     def _take_collected(self, token: int) -> _CollectedParts | None:
         collected = self._collected.pop(token, None)
@@ -169,9 +173,7 @@ class RangeResponder(EncodedRangeRecipient):
             self._transport.respond_unary(token, b"".join(parts))
             return
         self._transport.begin_message(token, total)
-        for part in parts:
-            self._outbox.send_part(token, part)
-        self._outbox.finish(token)
+        self._outbox.send_whole(token, parts)
 
     def _send_parts(self, pending: Pending, revision: Revision, header: bytes, total: int) -> None:
         """Send the response's length prefix, then read the range again at ``revision`` and send its keys."""

@@ -5,6 +5,7 @@ Responses are buffered while they fit within the gateway's limits. Other ranges 
 
 from __future__ import annotations
 
+import dataclasses
 import json
 
 import pytest
@@ -103,8 +104,32 @@ def test_the_header_of_a_stream_comes_with_its_last_keys(limit):
     assert keys == [b"k%06d" % number for number in range(limit or 100)]
 
 
+def stage_with(free_bytes):
+    return EtcdStage(dataclasses.replace(options_of(), free_bytes=free_bytes))
+
+
+def test_a_member_with_little_free_memory_buffers_no_large_list():
+    stage = stage_with(free_bytes=128 * 2**20)
+    stage.fill(10, bytes(1_000_000))
+    assert len(stage.call("KV/Range", pb.RangeRequest(**ALL), pb.RangeResponse).kvs) == 10
+    assert stage.gateway.facts()["read_twice"] == 1
+
+
+def test_a_buffered_list_is_dropped_when_its_client_stops_reading():
+    stage = stage_with(free_bytes=2**32)
+    stage.fill(10, bytes(1_000_000))
+    stage.begin(stage.peer(reads=False), "KV/Range", pb.RangeRequest(**ALL))
+    for _ in range(20):
+        stage.turn()
+        stage.confirm_reads()
+    for stalled in (1, 0):
+        stage.now += 10
+        stage.turn()
+        assert stage.gateway.facts()["stalled"] == stalled
+
+
 def test_a_large_list_is_read_once_unless_stalled_clients_hold_the_buffer():
-    stage, value = EtcdStage(), bytes(1_000_000)
+    stage, value = stage_with(free_bytes=2**32), bytes(1_000_000)
     stage.fill(10, value)
     whole = stage.call("KV/Range", pb.RangeRequest(**ALL), pb.RangeResponse)
     assert [(kv.key, kv.value) for kv in whole.kvs] == [(b"k%06d" % n, value) for n in range(10)]
@@ -119,7 +144,7 @@ def test_a_large_list_is_read_once_unless_stalled_clients_hold_the_buffer():
 
 
 def test_a_list_beyond_the_buffer_is_read_twice_and_arrives_whole():
-    stage, value = EtcdStage(), bytes(1_000_000)
+    stage, value = stage_with(free_bytes=2**32), bytes(1_000_000)
     count = ranges.LARGE_BUFFERED_BYTES_MAX // 2 // len(value) + 3
     stage.fill(count, value)
     whole = stage.call("KV/Range", pb.RangeRequest(**ALL), pb.RangeResponse)
@@ -144,7 +169,6 @@ def test_a_stream_continues_as_soon_as_its_client_has_read():
 def large(monkeypatch):
     """Return a stage with enough keys that listing them requires two passes."""
     monkeypatch.setattr(ranges, "BUFFERED_BYTES_MAX", 10_000)
-    monkeypatch.setattr(ranges, "LARGE_BUFFERED_BYTES_MAX", 10_000)
     stage = EtcdStage(options_of(fragment_bytes=4096))
     stage.fill(3_000, bytes(100))
     return stage
