@@ -93,6 +93,8 @@ def _serving(plan: Plan, seen: Situation) -> Iterator[str]:
         e for e in plan.rivals if isinstance(e, Candidate) or e.kinship is not Kinship.UNKNOWN
     ]
     state = "but it may have lost acknowledged writes" if rivals else "and needs no recovery"
+    if not rivals and (seen.unread or plan.rivals):
+        state = "but not every copy could be compared with it"
     yield f"The cluster has a quorum, {state}. For details, run: zetcdctl status"
     if absent := _names(each for each in seen.found.members if not each.is_running):
         yield f"If its disks are old copies, {absent} may have newer data. Start every member, and run this again."
