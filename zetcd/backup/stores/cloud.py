@@ -93,6 +93,8 @@ _CAUSES: Final = tuple(
 #: Patterns for redacting URLs, which may contain a signature in the query string or a password before the host name.
 _QUERY: Final = re.compile(r"\?[^\s\"]+")
 _USER: Final = re.compile(r"(?<=://)[^/\s]*@")
+#: obstore's count of time and attempts, which covers only the last repetition of a request.
+_ATTEMPTS: Final = re.compile(r" in \S+, after \d+ retries, max_retries: \d+, retry_timeout: \S+")
 _TEXT_MAX: Final = 400
 
 
@@ -106,6 +108,7 @@ class CloudStore:
         seconds_max: float = 60.0,
         single_part_bytes: int = _SINGLE_PART_BYTES,
         may_ask_metadata: bool = False,
+        caller_retries: bool = False,
     ) -> None:
         """Configure the store without connecting to it.
 
@@ -114,12 +117,14 @@ class CloudStore:
             seconds_max: the maximum time to spend retrying a request.
             single_part_bytes: the maximum object size to upload in a single request.
             may_ask_metadata: whether to query the platform's metadata service if the environment has no credentials.
+            caller_retries: whether to report a busy server promptly instead of waiting for it.
 
         Raises:
             InvalidArgument: credentials are missing, or a setting is invalid.
         """
         self._url = url
-        self._seconds_max = seconds_max
+        self._busy_seconds = _BUSY_PAUSE_SECONDS if caller_retries else seconds_max
+        self._part_retries = _QUICK_RETRIES if caller_retries else _PART_RETRIES
         self._single_part_bytes = single_part_bytes
         scheme = urlsplit(url).scheme
         check_credentials(scheme, os.environ, may_ask_metadata=may_ask_metadata)
@@ -190,7 +195,7 @@ class CloudStore:
         """Send a request, and repeat it for as long as the server is busy and time remains."""
         options = self._options_for(bytes_count)
         store = self._store if options is self._options else self._open(options)
-        deadline = time.monotonic() + self._seconds_max
+        deadline = time.monotonic() + self._busy_seconds
         while True:
             try:
                 return request(store)
@@ -277,7 +282,7 @@ class CloudStore:
 
         try:
             with self._translate_errors():
-                store = self._open(self._options_for(_PARTS_BYTES), _PART_RETRIES)
+                store = self._open(self._options_for(_PARTS_BYTES), self._part_retries)
                 obstore.put(store, name, noted(), use_multipart=True)
         except Exception:
             if failures:
@@ -335,7 +340,7 @@ def explain_error(error: BaseException, secrets: Iterable[tuple[str, str]]) -> s
     text = " ".join(whole.partition("\n\nDebug source")[0].split())
     for name, value in secrets:
         text = text.replace(value, f"${name}")
-    text = _USER.sub("", _QUERY.sub("?…", text))
+    text = _USER.sub("", _QUERY.sub("?…", _ATTEMPTS.sub("", text)))
     text = "".join(each if each.isprintable() else "?" for each in text[:_TEXT_MAX])
     advice = next((advice for pattern, advice in _CAUSES if pattern.search(whole)), "")
     return f"{advice} ({text})" if advice else text

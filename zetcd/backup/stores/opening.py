@@ -14,13 +14,16 @@ from zetcd.errors import InvalidArgument
 _CLOUDS: Final = ("s3", "gs", "az")
 
 
-def open_store(url: str, field: str, *, may_ask_metadata: bool = False) -> ObjectStore:
+def open_store(
+    url: str, field: str, *, may_ask_metadata: bool = False, caller_retries: bool = False
+) -> ObjectStore:
     """Open the object store at ``url``. A plain directory path is also accepted.
 
     Args:
         url: the store's location, such as ``file:///backups/prod`` or ``s3://bucket/prod``.
         field: the option name to use in error messages.
         may_ask_metadata: whether credentials may be fetched from the cloud provider's metadata service.
+        caller_retries: whether to report a busy server promptly instead of waiting for it.
 
     Raises:
         InvalidArgument: the location does not exist or cannot be used.
@@ -29,7 +32,9 @@ def open_store(url: str, field: str, *, may_ask_metadata: bool = False) -> Objec
     if "://" in url or url.startswith("file:"):
         parts = urlsplit(url)
         if parts.scheme in _CLOUDS:
-            return _cloud(url, field, may_ask_metadata=may_ask_metadata)
+            return _cloud(
+                url, field, may_ask_metadata=may_ask_metadata, caller_retries=caller_retries
+            )
         is_local = parts.netloc in ("", "localhost") and parts.path.startswith("/")
         if parts.scheme != "file" or not is_local or parts.query or parts.fragment:
             raise InvalidArgument(
@@ -54,7 +59,7 @@ def destination_of(url: str) -> str:
     return os.fsencode(path).decode(errors="replace")
 
 
-def _cloud(url: str, field: str, *, may_ask_metadata: bool) -> ObjectStore:
+def _cloud(url: str, field: str, *, may_ask_metadata: bool, caller_retries: bool) -> ObjectStore:
     parts = urlsplit(url)
     if "@" in parts.netloc or not parts.netloc or parts.query or parts.fragment:
         # Keep the URL out of the error message, because it may contain a password.
@@ -70,4 +75,4 @@ def _cloud(url: str, field: str, *, may_ask_metadata: bool) -> ObjectStore:
         raise InvalidArgument(
             f"{parts.scheme}:// requires the obstore package: pip install 'zetcd[backup]'"
         ) from None
-    return CloudStore(url, may_ask_metadata=may_ask_metadata)
+    return CloudStore(url, may_ask_metadata=may_ask_metadata, caller_retries=caller_retries)

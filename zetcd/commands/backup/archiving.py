@@ -132,6 +132,7 @@ def run_command(**given: Any) -> None:  # noqa: ANN401 - click has checked each 
         source = ArchiveSource(
             given["url"], "", given["identity"], key_file, given["may_ask_metadata"]
         )
+        source = source._replace(caller_retries=not given["once"])
         store, options = _destination(config, source, given["recipients"], options)
         keys = source.keys(given["recipients"])
         level = "warn" if given["once"] else config.log_level

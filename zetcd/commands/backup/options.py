@@ -110,12 +110,18 @@ class ArchiveSource(NamedTuple):
     identity: Path | None = None
     disk_key_file: Path | None = None
     may_ask_metadata: bool = False
+    caller_retries: bool = False
 
     def store(self, field: str = "URL") -> ObjectStore:
         """Open the object store. Error messages refer to the URL argument as ``field``."""
         from zetcd.backup.stores.opening import open_store  # noqa: PLC0415
 
-        return open_store(self.url, field, may_ask_metadata=self.may_ask_metadata)
+        return open_store(
+            self.url,
+            field,
+            may_ask_metadata=self.may_ask_metadata,
+            caller_retries=self.caller_retries,
+        )
 
     def keys(self, recipients: tuple[str, ...] = ()) -> ArchiveKeys:
         """Return the keys used to decrypt the archive and to encrypt data for ``recipients``."""

@@ -137,7 +137,7 @@ class OlderCeph(S3Server):
 def test_the_write_check_passes_under_a_limit_of_one_write_per_second(monkeypatch):
     with s3_server(OneWritePerSecond) as limited:
         monkeypatch.setenv("AWS_ENDPOINT_URL", limited.url)
-        cloud.CloudStore("s3://bucket").check("setup/write-check")
+        cloud.CloudStore("s3://bucket", caller_retries=True).check("setup/write-check")
         assert list(limited.objects) == ["setup/write-check"]
 
 
@@ -158,6 +158,14 @@ def test_every_kind_of_request_outlasts_a_busy_server(monkeypatch):
         }
         assert [each.result() for each in expected] == list(expected.values())
         assert sorted(busy.objects) == ["c/kept", "large", "small"]
+
+
+def test_a_caller_that_retries_is_told_of_a_busy_server_after_few_attempts(server):
+    server.refusal = 503, "SlowDown"
+    with pytest.raises(OSError, match="SlowDown") as caught:
+        open_store("s3://bucket", "--to", caller_retries=True).put("a", [b"1"])
+    assert len(server.seen) <= 12
+    assert "retries" not in str(caught.value)
 
 
 def test_a_failure_that_waiting_does_not_cure_gets_few_attempts(server):
