@@ -102,12 +102,13 @@ def test_the_troubleshooting_commands_find_the_member(tmp_path):
         first = member.processes()[1]
         inside = ["nsenter", f"--target={first.pid}", "--net", "--pid", "--mount"]
 
-        def names_member(command):
+        def names_member(command, code):
             words = [*inside, *shlex.split(command)]
             done = subprocess.run(words, env=variables, stdout=subprocess.PIPE, check=False)
-            return b"default" in done.stdout
+            return done.returncode == code and b"default" in done.stdout
 
-        for command in (*first_steps, "zetcd survivor"):
-            wait_until(partial(names_member, command), f"{command} names the member")
+        # A cluster that has a quorum needs no survivor.
+        for command, code in (dict.fromkeys(first_steps, 0) | {"zetcd survivor": 1}).items():
+            wait_until(partial(names_member, command, code), f"{command} names the member")
         first.terminate()
         assert member.process.wait(PATIENCE_SECONDS) == 0

@@ -18,12 +18,15 @@ import structlog
 from zetcd.commands.etcd.settings import LauncherError, Settings
 from zetcd.config import Config
 from zetcd.config.loading import contains_log
+from zetcd.runtime.files.damaged_files import BEFORE_RECOVERY_NAME
 from zetcd.runtime.files.etcd_files import (
     IMPORTED,
     block_etcd,
     has_etcd_data,
+    has_etcd_log,
     import_advice,
     is_superseded,
+    record_import,
 )
 
 #: The data directory of Bitnami's image, and the working directory of etcd's image, relative to the root.
@@ -71,10 +74,12 @@ def choose_data_dir(
     settings.given["data-dir"] = str(chosen)
     imported = chosen / IMPORTED
     is_own = contains_log(str(chosen / "wal")) or (chosen / "member/stamp").exists()
-    if (imported / "member").is_dir() and not is_own:
+    if not is_own and _resume_import(imported, is_joining=is_joining):
         _check_import(chosen)
         settings.given["data-dir"] = str(imported)
-        if contains_log(str(imported / "wal")) and settings.given.pop("wal-dir", ""):
+        wal_dir = str(settings.value("wal-dir"))
+        if wal_dir and (contains_log(str(imported / "wal")) or has_etcd_log(Path(wal_dir))):
+            del settings.given["wal-dir"]
             structlog.get_logger().warning(f"--wal-dir is ignored: the log is in {imported}/wal")
 
 
@@ -156,6 +161,18 @@ def _is_unused(volume: Path) -> bool:
     return set(glob("*", root_dir=volume)) <= {"lost+found"}  # noqa: PTH207 - skips hidden files
 
 
+def _resume_import(imported: Path, *, is_joining: bool) -> bool:
+    """Return whether the member belongs in the import's directory, and prepare that if the cluster is to refill it."""
+    aside = f"{BEFORE_RECOVERY_NAME}-*"
+    if (imported / "member").is_dir() or any(imported.glob(aside)):
+        return True
+    if is_joining and (imported.is_dir() or any(imported.parent.glob(f"{IMPORTED}.{aside}"))):
+        imported.mkdir(mode=0o700, exist_ok=True)
+        record_import(imported)
+        return True
+    return False
+
+
 def _check_import(directory: Path) -> None:
     """Check that the import in a subdirectory of etcd's data directory is the latest data."""
     if not has_etcd_data(directory):
@@ -179,5 +196,6 @@ def refuse_etcd_volume(config: Config) -> None:
         raise LauncherError(
             f"data-dir {config.data_dir} contains etcd data. {advice}   in a container with this image and volume "
             "(docker compose run --rm --entrypoint env SERVICE zetcdutl import ...), and then start this service "
-            "unchanged"
+            "unchanged. If the cluster already runs zetcd, these files are stale: instead, create the empty "
+            f"directory {config.data_dir}/{IMPORTED} and set initial-cluster-state to existing"
         )

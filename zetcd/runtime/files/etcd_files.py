@@ -46,7 +46,7 @@ def block_etcd(data_dir: Path, wal_dir: Path) -> None:
     The marker file is not synced. If a power loss removes it, the next start creates it again.
     """
     directory = data_dir / _LOG
-    if (directory / _MARKER).exists() or _has_log(directory):
+    if (directory / _MARKER).exists() or has_etcd_log(directory):
         return
     # If this directory is missing, etcd startup scripts assume that the member has no data, and they remove the member
     # from the cluster.
@@ -64,7 +64,7 @@ def has_etcd_store(data_dir: Path) -> bool:
 
 def has_etcd_data(data_dir: Path) -> bool:
     """Return whether ``data_dir`` contains etcd's store or its log."""
-    return has_etcd_store(data_dir) or _has_log(data_dir / _LOG)
+    return has_etcd_store(data_dir) or has_etcd_log(data_dir / _LOG)
 
 
 def record_import(destination: Path) -> None:
@@ -95,7 +95,7 @@ def refuse_etcd_data(config: Config) -> None:
         return
     if has_etcd_data(data_dir):
         raise DataDirMismatch(f"data-dir {data_dir} contains etcd data. {import_advice(config)}")
-    if _has_log(wal_dir):
+    if has_etcd_log(wal_dir):
         raise DataDirMismatch(
             f"wal-dir {wal_dir} contains an etcd log, but data-dir {data_dir} does not contain the matching "
             "member/snap/db. Either specify an empty wal-dir, or find etcd's data directory and import it with: "
@@ -103,7 +103,8 @@ def refuse_etcd_data(config: Config) -> None:
         )
 
 
-def _has_log(directory: Path) -> bool:
+def has_etcd_log(directory: Path) -> bool:
+    """Return whether ``directory`` contains a segment of etcd's log."""
     return directory.is_dir() and any(
         FILE_NAME.fullmatch(each.name) for each in directory.iterdir()
     )
@@ -178,7 +179,7 @@ def _command(config: Config, name: str, initial_cluster: str, token: str) -> str
     words += ["--name", name, "--initial-cluster", initial_cluster]
     words += ["--initial-cluster-token", token]
     words += ["--initial-advertise-peer-urls", ",".join(config.initial_advertise_peer_urls)]
-    if _has_log(Path(config.wal_dir)):
+    if has_etcd_log(Path(config.wal_dir)):
         words += ["--etcd-wal-dir", config.wal_dir]
     text = shlex.join(words)
     if len(parse_initial_cluster(initial_cluster)) > 1:

@@ -14,6 +14,8 @@ from zetcd.commands.etcd.running import configure
 from zetcd.commands.etcd.settings import LauncherError
 from zetcd.commands.etcd.volumes import choose_data_dir, mounts_of, refuse_etcd_volume
 from zetcd.commands.zetcdutl.main import run
+from zetcd.offline.check.member_lock import MemberPaths
+from zetcd.offline.rejoin import move_data_aside
 
 
 @pytest.fixture(autouse=True)
@@ -154,6 +156,25 @@ def test_the_unchanged_service_uses_the_import(imported):
     shutil.rmtree(imported / "member")
     assert placed("bitnami/etcd") == "bitnami/etcd/data/zetcd"
     assert (imported / "member/wal/zetcd.wal").exists()
+
+
+@pytest.mark.parametrize("aside", ["zetcd.before-recovery-1", "old"])
+def test_an_imported_member_starts_empty_only_to_join_its_cluster(imported, aside):
+    (imported / "zetcd").rename(imported / aside)
+    flags = f"--initial-cluster-state existing --wal-dir {imported}/member/wal"
+    if aside == "old":
+        assert configured("bitnami/etcd", flags=flags).data_dir == str(imported)
+        (imported / "zetcd").mkdir()
+    with pytest.raises(LauncherError, match="initial-cluster-state"):
+        refuse_etcd_volume(configured("bitnami/etcd"))
+    assert configured("bitnami/etcd", flags=flags).wal_dir == f"{imported}/zetcd/wal"
+    write(imported / "zetcd/member/stamp")
+    assert placed("bitnami/etcd") == "bitnami/etcd/data/zetcd"
+
+
+def test_an_imported_member_keeps_its_directory_after_a_recovery(imported):
+    move_data_aside(MemberPaths.of_config(configured("bitnami/etcd")))
+    assert configured("bitnami/etcd").data_dir == f"{imported}/zetcd"
 
 
 def test_an_import_is_not_used_after_etcd_has_run_again(root, imported):
