@@ -568,7 +568,7 @@ def _acquire_hold(paths: MemberPaths) -> ArchiveHold:
     if wal_file is None:
         raise MemberNotReady(f"no write-ahead log found in {paths.wal_dir}")
     try:
-        with as_owner_of(wal_file):
+        with as_owner_of(paths.owned_file(wal_file)):
             return ArchiveHold(paths.wal_dir)
     except OSError as error:
         if error.errno not in (errno.EROFS, errno.EACCES, errno.EPERM):

@@ -54,7 +54,7 @@ from zetcd.runtime.files.damaged_files import DAMAGED_NAME, has_newer_format, se
 from zetcd.runtime.files.durable import OSFileSystem
 from zetcd.runtime.files.history_file import HISTORY_NAME
 from zetcd.runtime.files.log_options import LogOptions
-from zetcd.runtime.files.log_storage import LOCK_NAME, open_log
+from zetcd.runtime.files.log_storage import open_log
 from zetcd.runtime.files.runtime_directory import DataDirectory
 from zetcd.runtime.lmdb import trust as lmdb_trust
 from zetcd.runtime.lmdb.backend import LmdbBackend
@@ -112,7 +112,7 @@ def force_single_member(
             before ``min_index``.
         WalCorruption, NothingToRestore: the member's files are damaged. DiskFailed, OSError: a disk operation failed.
     """
-    owned = _owned_file(paths)
+    owned = paths.owned_file(_log_file(paths))
     paths.refuse_mixed()
     with as_owner_of(owned):
         data = DataDirectory.open(paths.data_dir)
@@ -135,12 +135,9 @@ def force_single_member(
             )
 
 
-def _owned_file(paths: MemberPaths) -> Path:
-    """Return a file that the member itself created."""
+def _log_file(paths: MemberPaths) -> Path:
+    """Return a file of the member's log."""
     if contains_log(str(paths.wal_dir)):
-        # An imported segment belongs to etcd's user, even if the member runs as root.
-        if (lock := paths.data_dir / LOCK_NAME).exists():
-            return lock
         return min(e for e in paths.wal_dir.iterdir() if parse_segment_name(e.name) is not None)
     if not (paths.wal_dir / HISTORY_NAME).exists():
         raise no_log(paths)

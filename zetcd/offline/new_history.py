@@ -100,7 +100,7 @@ def dismiss(paths: MemberPaths, history_id: int) -> None:
     files, directory, file = OSFileSystem(), str(paths.wal_dir), paths.wal_dir / HISTORY_NAME
     if not file.exists():
         raise _unknown_history_error(history_id, HistoryState())
-    with as_owner_of(file), closing(DataDirectory.open(paths.data_dir)):
+    with as_owner_of(paths.owned_file(file)), closing(DataDirectory.open(paths.data_dir)):
         log_id, state = read_history_file(files, directory)
         if history_id in state.dismissed:
             return

@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 import os
-from collections.abc import Callable, Iterable, Iterator
+from collections.abc import Callable, Iterator
 from contextlib import contextmanager
 from pathlib import Path
 
@@ -43,23 +43,21 @@ def outermost_new(*directories: Path) -> list[Path]:
     return sorted(each for each in roots if roots.isdisjoint(each.parents))
 
 
-def give_to_owner_of(file: Path, trees: Iterable[Path], report: Callable[[str], None]) -> None:
-    """If running as root, give each tree to the user and group that own ``file``, or report why that failed.
+def give_to_owner_of(paths: list[Path], trees: list[Path], report: Callable[[str], None]) -> None:
+    """If running as root, give each tree to the first other user who owns one of ``paths``, and report its owner.
 
     No symbolic link is followed, because that user may have placed it there.
     """
-    owner = file.stat()
-    if os.geteuid() != _ROOT or owner.st_uid == _ROOT:
-        return
-    for tree in trees:
+    owner = next((each for each in map(Path.stat, paths) if each.st_uid != _ROOT), None)
+    for tree in trees if os.geteuid() == _ROOT else ():
+        user = "root"
         try:
-            _chown_tree(tree, owner.st_uid, owner.st_gid)
+            if owner:
+                _chown_tree(tree, owner.st_uid, owner.st_gid)
+                user = f"user {owner.st_uid}"
         except OSError as error:
-            reason = "it is a symbolic link" if tree.is_symlink() else error.strerror
-            report(
-                f"the files in {tree} still belong to root ({reason}); use chown -R if the member runs as "
-                f"user {owner.st_uid}"
-            )
+            user += f" ({'it is a symbolic link' if tree.is_symlink() else error.strerror})"
+        report(f"the files in {tree} belong to {user}; use chown -R if another user runs zetcd")
 
 
 def _chown_tree(tree: Path, user: int, group: int) -> None:

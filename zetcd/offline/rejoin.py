@@ -120,8 +120,7 @@ def move_data_aside(paths: MemberPaths) -> list[Path]:
         OSError: a disk operation failed.
     """
     data_dir, wal_dir = paths.data_dir, paths.wal_dir
-    lock = data_dir / LOCK_NAME
-    owned = lock if lock.exists() else data_dir
+    owned = paths.owned_file(data_dir)
     with as_owner_of(owned):
         data = DataDirectory.open(data_dir)
     with closing(data):

@@ -115,7 +115,7 @@ def defragment(paths: MemberPaths, progress: Progress = no_progress) -> tuple[in
         if problem := probe(paths.store_dir, progress):
             raise _corruption_error(paths, problem)
         try:
-            with as_owner_of(paths.store_dir / "data.mdb"):
+            with as_owner_of(paths.owned_file(paths.store_dir / "data.mdb")):
                 return _shrink(paths.store_dir, progress)
         except lmdb.Error as error:
             if not is_damage(error):

@@ -263,11 +263,13 @@ def import_command(
         raise InvalidArgument(f"--etcd-wal-dir {etcd_wal_dir} does not contain any etcd WAL files")
     _check_etcd_log(file, etcd_wal_dir or default_wal_dir(file), is_refused=not skip_wal_check)
     config = member_of(member)
-    written = outermost_new(Path(config.data_dir), Path(config.wal_dir))
+    written = outermost_new(new := Path(config.data_dir), Path(config.wal_dir))
     _restore(file, member, verifies=True, needs_digest=False, origin=HistoryOrigin.IMPORTED)
     # In a container, the import already runs as the member's user, which may differ from etcd's.
     if directory.is_dir() and not is_in_etcd_image():
-        give_to_owner_of(file, written, _print_note)
+        # The source may be a copy that root made, so this machine's etcd directory is the better guide.
+        local = [new.parent] if (new.parent / "member").is_dir() else []
+        give_to_owner_of([new, *local, file], written, _print_note)
     if directory.is_dir():
         _print_note(
             f"etcd's files in {directory} are stale as soon as zetcd accepts a write, and etcd would serve them "

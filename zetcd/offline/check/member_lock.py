@@ -37,6 +37,10 @@ class MemberPaths(NamedTuple):
         left = StoreDirectories.left_by_kill(self.disk_store_dir, self.wal_dir)
         return self.disk_store_dir if left is None else left.memory
 
+    def owned_file(self, otherwise: Path) -> Path:
+        """Return the lock file, if it exists. Unlike an imported file, it belongs to the user who runs the member."""
+        return lock if (lock := self.data_dir / LOCK_NAME).exists() else otherwise
+
     def save_store(self) -> None:
         """Move the in-memory store left by a killed member to disk. Call this before modifying the member's files."""
         if (left := StoreDirectories.left_by_kill(self.disk_store_dir, self.wal_dir)) is not None:

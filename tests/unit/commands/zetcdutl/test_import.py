@@ -21,10 +21,12 @@ from tests.unit.commands.zetcdutl.etcd_directories import (
     unpack,
 )
 from tests.wording import mentions
+from zetcd.backup.archiver import _acquire_hold
 from zetcd.commands.etcd_image import IMAGE_VARIABLE
 from zetcd.commands.zetcdutl.main import run
 from zetcd.config import config_from_table
 from zetcd.errors import DataDirMismatch, ExitCode
+from zetcd.offline.check.member_lock import MemberPaths
 from zetcd.runtime.files.etcd_files import refuse_etcd_data
 from zetcd.runtime.files.runtime_directory import DataDirectory
 
@@ -48,7 +50,7 @@ def test_the_advice_recovers_every_write(capsys) -> None:
     assert run(["import", "recovered", "--data-dir", "new"]) == 0
     out, err = capsys.readouterr()
     assert f"revision {1 + KILLED_WRITES}\n" in out
-    assert err.count("Note:") == err.count("are stale") == 1
+    assert err.count("Note:") - err.count("chown") == err.count("are stale") == 1
 
 
 @pytest.mark.usefixtures("etcd")
@@ -86,7 +88,7 @@ def test_the_printed_commands_make_one_cluster_from_kubeadms_flags(etcd: Path, c
     made = re.findall(r"member (\w+) of cluster (\w+), revision 2", out)
     assert len({member for member, _ in made}) == 3
     assert len({cluster for _, cluster in made}) == 1
-    assert err.count("Note:") == err.count("are stale") == 3
+    assert err.count("Note:") - err.count("chown") == err.count("are stale") == 3
 
 
 def printed_clusters(directory, settings):
@@ -129,9 +131,21 @@ def test_an_import_by_root_belongs_to_the_owner_of_etcds_files(etcd, owner):
 
 
 @pytest.mark.usefixtures("owner")
-def test_an_import_that_root_has_served_can_be_forced(etcd):
+@pytest.mark.parametrize(("source", "prepared"), [("recovered", "n1/zetcd"), ("n2", "n1")])
+def test_the_owner_of_the_destination_outranks_that_of_a_copy(etcd, source, prepared, capsys):
+    (etcd / prepared).mkdir(exist_ok=True)
+    os.chown(prepared, 997, 997)
+    assert run(["import", source, "--data-dir=n1/zetcd"]) == 0
+    assert owners(etcd / "n1/zetcd") == {(997, 997)}
+    assert "user 997" in capsys.readouterr().err
+
+
+@pytest.mark.usefixtures("owner")
+def test_an_import_that_root_has_served_can_be_maintained(etcd):
     assert run(["import", "recovered", "--data-dir=new"]) == 0
     DataDirectory.open(etcd / "new").close()
+    _acquire_hold(MemberPaths.of_config(config_from_table({"data-dir": f"{etcd}/new"}))).close()
+    assert run(["defrag", f"--data-dir={etcd}/new"]) == 0
     assert run(["force-new-cluster", "--data-dir=new"]) == 0
 
 
