@@ -144,7 +144,7 @@ def _write_files(
         "members.pub": "".join(each.native_public for each in secret.generations),
         "client.env": environment_text(variables),
     }.items():
-        output.write(output.directory / name, content, FileMode.ADMINISTRATOR)
+        output.write(output.directory / name, content, FileMode.EVERYBODY)
     return expires
 
 

@@ -142,7 +142,7 @@ class Host:
                     os.fchown(file.fileno(), 0, pwd.getpwnam(USER).pw_gid)
                 os.fchmod(file.fileno(), readers)
             else:
-                _keep_access(path, file.fileno())
+                _keep_access(path, file.fileno(), readers)
             file.write(data)
             file.flush()
             os.fsync(file.fileno())
@@ -272,13 +272,18 @@ class Host:
         raise SetupError(f"{shown} timed out after {_COMMAND_SECONDS} s; check journalctl -e")
 
 
-def _keep_access(path: Path, replacement: int) -> None:
-    """Give a file's replacement the same owner and permissions. A symbolic link passes on neither."""
+def _keep_access(path: Path, replacement: int, readers: FileMode) -> None:
+    """Give a file's replacement the same owner and, unless it is a secret, the same permissions.
+
+    A new key gets the owner of its certificate. A symbolic link passes on nothing.
+    """
     with suppress(FileNotFoundError, PermissionError):
-        found = path.lstat()
+        found = (path if path.exists() else path.with_suffix(".crt")).lstat()
         if stat.S_ISREG(found.st_mode):
             os.fchown(replacement, found.st_uid, found.st_gid)
-            os.fchmod(replacement, found.st_mode & 0o666)
+            os.fchmod(
+                replacement, found.st_mode & 0o666 if readers is FileMode.EVERYBODY else 0o600
+            )
 
 
 def _output(*command: str) -> str:

@@ -38,10 +38,20 @@ def test_a_replaced_certificate_keeps_its_owner_unless_it_is_a_link(tmp_path):
     os.chown(file, owner, -1)
     link.symlink_to(file)
     for each in (file, link):
-        Host(tmp_path, is_system=False).write(each, each.name, FileMode.ADMINISTRATOR)
+        Host(tmp_path, is_system=False).write(each, each.name, FileMode.EVERYBODY)
     found = [(each.lstat().st_uid, each.lstat().st_mode & 0o777) for each in (file, link)]
     assert found == [(owner, 0o640), (os.geteuid(), 0o600)]
     assert file.read_text() == file.name
+
+
+@pytest.mark.parametrize("existing", ["client.key", "client.crt"])
+def test_a_new_key_keeps_the_owner_and_is_private(tmp_path, existing):
+    key, owner = tmp_path / "client.key", os.geteuid() or 4711
+    (tmp_path / existing).touch()
+    (tmp_path / existing).chmod(0o644)
+    os.chown(tmp_path / existing, owner, -1)
+    Host(tmp_path, is_system=False).write(key, "new", FileMode.ADMINISTRATOR)
+    assert (key.stat().st_uid, key.stat().st_mode & 0o777) == (owner, 0o600)
 
 
 def test_a_dry_run_names_each_file_and_no_run_prints_a_secret(init, tmp_path):
