@@ -145,6 +145,21 @@ def test_a_system_user_gets_the_larger_tmpfs(container, monkeypatch, user, name,
 
 
 @pytest.mark.parametrize("container", [8], indirect=True)
+def test_only_the_files_of_others_count_against_a_tmpfs(tmp_path, container, monkeypatch):
+    runtime, shared = Path(container["RUNTIME_DIRECTORY"], "zetcd"), tmp_path / "shm"
+    runtime.mkdir()
+    monkeypatch.setenv("RUNTIME_DIRECTORY", str(runtime))
+    monkeypatch.setattr("zetcd.runtime.lmdb.memory_directory._SHARED_MEMORY", shared)
+    with contextlib.closing(Tmpfs(shared, 12 * MIB)):
+        (store := shared / "zetcd-store-left/db").mkdir(parents=True)
+        store.with_name("owner").symlink_to(tmp_path)
+        (store / "data.mdb").write_bytes(bytes(6 * MIB))
+        assert default_bases() == [shared, runtime]
+        (store / "data.mdb").rename(shared / "other")
+        assert default_bases() == [runtime, shared]
+
+
+@pytest.mark.parametrize("container", [8], indirect=True)
 @pytest.mark.parametrize(("expected", "count"), [("memory", 10_000), ("disk", 19_000)])
 def test_deleting_many_small_keys_does_not_fill_the_tmpfs(
     tmp_path: Path, container, expected, count

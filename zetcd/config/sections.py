@@ -108,7 +108,7 @@ class ApplyConfig:
     """``[apply]``: state machine and lease settings."""
 
     #: Location of the store while the member is running. ``auto`` keeps the store in memory as long as it fits, so that
-    #: a slow disk does not delay requests. It normally uses the larger of systemd's runtime directory and
+    #: a slow disk does not delay requests. It normally uses the roomier of systemd's runtime directory and
     #: ``/dev/shm``. An absolute path behaves like ``auto`` but uses the specified directory, which must be on a
     #: tmpfs. ``disk`` always keeps the store in the data directory.
     store_location: str = setting("auto")

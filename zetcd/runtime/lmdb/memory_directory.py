@@ -115,9 +115,18 @@ def default_bases() -> list[Path]:
     bases = [each for each in candidates if each.is_absolute() and _is_usable(each)]
     # A runtime directory that has a tmpfs of its own was sized deliberately. Otherwise, it shares the small /run.
     if os.geteuid() <= _SYSTEM_UID_MAX and not os.path.ismount(given):
-        # A tmpfs without a limit reports no blocks.
-        bases.sort(key=lambda each: os.statvfs(each).f_blocks or sys.maxsize, reverse=True)
+        bases.sort(key=_room_in, reverse=True)
     return bases
+
+
+def _room_in(base: Path) -> int:
+    """Return the bytes that are free or hold this user's stores, so that a store does not count against its tmpfs."""
+    tmpfs, held = os.statvfs(base), 0
+    for directory, _ in memory_directories([base]):
+        with suppress(OSError):
+            held += sum(each.lstat().st_blocks * 512 for each in directory.rglob("*"))
+    # A tmpfs without a limit reports no blocks.
+    return tmpfs.f_bavail * tmpfs.f_frsize + held if tmpfs.f_blocks else sys.maxsize
 
 
 def memory_directories(bases: Sequence[Path]) -> Iterator[tuple[Path, Path]]:
