@@ -66,14 +66,16 @@ class Installation(Member):
         ).split()
 
     def _install(self, release):
-        self.machine.run(f"mount --bind /software/{release} /opt/zetcd")
+        # A mount on top of the old one would propagate to /software and hide that release.
+        self.machine.run(f"umount --lazy /opt/zetcd; mount --bind /software/{release} /opt/zetcd")
 
 
 class Service(Member):
     """The member of a Compose file."""
 
     etcdctl = "etcdctl"
-    log = "docker logs $(docker ps --all --quiet) 2>&1"
+    #: `docker logs` stops at the zeros that a power cut leaves in this file.
+    log = r"cat /var/lib/docker/containers/*/*-json.log | tr -d '\0\\'"
     url = "http://127.0.0.1:2379"
 
     def __init__(self, machine, file="deploy/compose/one-member.yaml"):

@@ -49,7 +49,9 @@ def _import(machine, service):
     service.stop()
     service.start("current")
     assert machine.run("docker wait $(docker ps --all --quiet)") == "1"
-    refusal = json.loads(machine.run(service.log).splitlines()[-1])["error"]
+    refusal = json.loads(machine.run("docker logs --tail 1 $(docker ps --all --quiet) 2>&1"))[
+        "error"
+    ]
     command = refusal.partition("run: ")[2].partition("   ")[0]
     machine.run(f"docker compose run --rm --entrypoint env etcd {command}")
     service.start("current")

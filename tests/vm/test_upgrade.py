@@ -2,6 +2,7 @@
 
 import pytest
 
+from tests.vm.disks import IMAGES
 from tests.vm.members import Installation, Service
 
 pytestmark = [pytest.mark.vm, pytest.mark.timeout(3600)]
@@ -34,5 +35,6 @@ def test_a_compose_volume_keeps_its_data(machine):
             end()
             member.start(release)
             member.assert_has_all_writes()
+            assert machine.run("docker ps --format '{{.Image}}'") == IMAGES[release]
             # A killed container loses its /dev/shm.
             assert member.reused_store() == (end == member.stop)
