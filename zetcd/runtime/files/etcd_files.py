@@ -94,7 +94,11 @@ def refuse_etcd_data(config: Config) -> None:
     if contains_log(config.wal_dir):
         return
     if has_etcd_data(data_dir):
-        raise DataDirMismatch(f"data-dir {data_dir} contains etcd data. {import_advice(config)}")
+        imported = data_dir / IMPORTED
+        is_imported = contains_log(str(imported / "wal")) and is_superseded(data_dir)
+        done = f"It has already been imported, so start with data-dir {imported}"
+        advice = done if is_imported else import_advice(config)
+        raise DataDirMismatch(f"data-dir {data_dir} contains etcd data. {advice}")
     if has_etcd_log(wal_dir):
         raise DataDirMismatch(
             f"wal-dir {wal_dir} contains an etcd log, but data-dir {data_dir} does not contain the matching "

@@ -16,7 +16,7 @@ from zetcd.commands.zetcdutl.files import UnreadableFile, store_in
 from zetcd.config import Config, config_from_table
 from zetcd.core.etcd_snapshot.bolt import BoltWriter
 from zetcd.errors import DataDirMismatch
-from zetcd.runtime.files.etcd_files import block_etcd, refuse_etcd_data
+from zetcd.runtime.files.etcd_files import block_etcd, record_import, refuse_etcd_data
 
 LOG = "0000000000000000-0000000000000000.wal"
 
@@ -41,6 +41,28 @@ def test_files_of_an_etcd_are_refused(tmp_path: Path, file: str) -> None:
         "--initial-advertise-peer-urls", "tcp://127.0.0.1:2380",
     ]  # fmt: skip
     assert command[2] == f"{tmp_path}/zetcd"
+
+
+def write_store(data_dir: Path, index: int) -> None:
+    with (data_dir / "member/snap/db").open("wb") as file:
+        writer = BoltWriter(partial(os.pwrite, file.fileno()))
+        writer.begin_bucket(b"meta")
+        writer.add(b"consistent_index", index.to_bytes(8, "big"))
+        writer.end_bucket()
+        writer.finish()
+
+
+def test_an_existing_import_is_advised_unless_etcd_has_run_since(tmp_path: Path) -> None:
+    for file in ("member/snap/db", f"member/wal/{LOG}", "zetcd/wal/00000001-0000000000000001.wal"):
+        (tmp_path / file).parent.mkdir(parents=True)
+        (tmp_path / file).touch()
+    write_store(tmp_path, 7)
+    record_import(tmp_path / "zetcd")
+    for index in (7, 8):
+        write_store(tmp_path, index)
+        with pytest.raises(DataDirMismatch) as caught:
+            refuse_etcd_data(config_of(tmp_path))
+        assert ("zetcdutl import" in caught.value.detail) == (index == 8)
 
 
 def test_a_member_of_several_imports_what_the_others_do(tmp_path: Path) -> None:
