@@ -153,6 +153,9 @@ def test_a_running_etcd_is_replaced_and_comes_back(
         written.append(title)
         etcdctl(at, f"put /{len(written)} '{title}'")
         assert etcdctl(at, "get --prefix / --print-value-only").splitlines() == written
+        if title == "Go back to etcd":
+            # Typing the commands again must not replace the files of the running etcd.
+            cluster["node1"].run(f"if {blocks[-1].script.strip()}; then exit 1; fi")
         if title == "Planned switchover":
             copy = f"etcdctl --endpoints https://node4:2379 get /{len(written)} --consistency s"
             cluster["node4"].run(f'until [ -n "$({copy})" ]; do sleep 0.1; done')
