@@ -33,17 +33,15 @@ from zetcd.messages.raft import (
 )
 from zetcd.messages.storage import StorageAppend
 from zetcd.offline.new_history import content_digest, restored_history
-from zetcd.runtime.files.checkpoints import TABLES_NAME, CheckpointFiles
+from zetcd.runtime.files.checkpoints import CheckpointFiles
 from zetcd.runtime.files.durable import OSFileSystem
 from zetcd.runtime.files.given_directories import prepare_directory
 from zetcd.runtime.files.log_options import LogOptions
 from zetcd.runtime.files.log_storage import open_log
 from zetcd.runtime.files.runtime_directory import UNFINISHED_NAME
-from zetcd.runtime.files.stamps import MemberDirectories, stamp_new, stamp_stop
-from zetcd.runtime.lmdb import trust as lmdb_trust
+from zetcd.runtime.files.stamps import MemberDirectories, stamp_new
 from zetcd.runtime.lmdb.backend import LmdbBackend
 from zetcd.runtime.lmdb.checkpoint import LmdbSource
-from zetcd.runtime.lmdb.saved_file import save_in_place
 from zetcd.telemetry.progress import Progress, no_progress
 
 #: Entries that exist in the root directory of a file system even when it is empty.
@@ -68,7 +66,7 @@ def restore(
     def fill(tables: Path) -> LmdbBackend:
         return _import_snapshot(config, tables, reader, options, progress=progress)
 
-    return make_member(config, fill, origin, progress=progress, keeps_store=True)
+    return make_member(config, fill, origin, progress=progress)
 
 
 def restore_standby(
@@ -94,7 +92,7 @@ def restore_standby(
     def fill(tables: Path) -> LmdbBackend:
         return _import_snapshot(config, tables, reader, ImportOptions(), source, progress=progress)
 
-    return make_member(config, fill, progress=progress, keeps_store=True)
+    return make_member(config, fill, progress=progress)
 
 
 def make_member(
@@ -104,7 +102,6 @@ def make_member(
     parent: int = 0,
     *,
     progress: Progress = no_progress,
-    keeps_store: bool = False,
 ) -> StoreState:
     """Create the data files for a member of a new cluster and return the state of its store.
 
@@ -115,7 +112,6 @@ def make_member(
         origin: how the new cluster history originated.
         parent: the id of the history that the data came from, or 0 if unknown.
         progress: receives the progress of each step.
-        keeps_store: whether the member starts with this store, instead of rebuilding it from the checkpoint.
 
     Raises:
         DataDirMismatch: one of the member's directories is unusable or not empty.
@@ -134,12 +130,9 @@ def make_member(
         files.sync_directory(str(data_dir))
         tables = data_dir / "tables"
         state = _make(config, tables, fill, (origin, parent), progress)
+        shutil.rmtree(tables)
         how = f"{origin.name.lower()} at revision {state.current_revision},"
         stamp_new(MemberDirectories(data_dir, wal_dir), how)
-        if keeps_store:
-            _keep_store(tables, MemberDirectories(data_dir, wal_dir))
-        else:
-            shutil.rmtree(tables)
         unfinished.unlink()
         files.sync_directory(str(data_dir))
     except BaseException:
@@ -147,15 +140,6 @@ def make_member(
             _clear(directory, is_made=directory in made)
         raise
     return state
-
-
-def _keep_store(tables: Path, directories: MemberDirectories) -> None:
-    """Leave the store as a member does after a clean shutdown."""
-    store = tables.rename(directories.store_dir)
-    save_in_place(store / TABLES_NAME)
-    lmdb_trust.mark_open(store)
-    lmdb_trust.mark_clean(store)
-    stamp_stop(directories)
 
 
 def _check_empty(path: Path, key: str) -> None:

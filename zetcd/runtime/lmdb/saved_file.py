@@ -63,17 +63,6 @@ def save_file(source: Path, target: Path) -> None:
     OSFileSystem().sync_directory(str(target.parent))
 
 
-def save_in_place(path: Path) -> None:
-    """Sync a store that was built on disk, and write its checksum. The caller must sync the directory."""
-    with path.open("rb") as tables, _create(path.with_name(CHECKSUM_NAME)) as checksum:
-        crc = 0
-        while chunk := tables.read(_CHUNK_BYTES):
-            crc = google_crc32c.extend(crc, chunk)
-        checksum.write(msgspec.json.encode(_checksum_of(path, crc)))
-        _sync(tables)
-        _sync(checksum)
-
-
 def load_file(source: Path, target: Path) -> None:
     """Copy a store into memory. The store must have no writer.
 

@@ -7,7 +7,6 @@ import hashlib
 from pathlib import Path
 
 import click
-import lmdb
 import pytest
 
 from tests.unit.core.etcd_snapshot.stores import History, exported, sample
@@ -18,14 +17,12 @@ from zetcd.core.apply.tables import has_checksums
 from zetcd.core.mvcc.backend import MULTI_VALUE_TABLES, Table
 from zetcd.core.mvcc.state import load_state, save_state
 from zetcd.core.mvcc.view import View
-from zetcd.errors import DataDirMismatch, ExitCode
+from zetcd.errors import ExitCode
 from zetcd.runtime.files.checkpoints import CheckpointFiles
 from zetcd.runtime.files.durable import OSFileSystem
 from zetcd.runtime.files.log_storage import LogOptions, open_log
-from zetcd.runtime.files.stamps import MemberDirectories, refuse_mixed_directories
 from zetcd.runtime.lmdb import trust as lmdb_trust
 from zetcd.runtime.lmdb.backend import LmdbBackend
-from zetcd.runtime.lmdb.saved_file import load_file
 
 MAP_BYTES = 1 << 28
 CLUSTER = "a=tcp://127.0.0.1:1,b=tcp://127.0.0.1:2,c=tcp://127.0.0.1:3"
@@ -54,7 +51,7 @@ def restored(file: Path, directory: Path, name: str, url: str, *more: str) -> in
 
 
 def opened_store(directory: Path, cluster_id: int, target: Path) -> LmdbBackend:
-    """Restore and open the newest checkpoint, as the apply actor does after a power loss."""
+    """Restore and open the newest checkpoint, as the apply actor does at startup."""
     files = CheckpointFiles(OSFileSystem(), str(directory / "member" / "snap"), cluster_id)
     target.mkdir()
     files.restore(files.names()[-1], str(target))
@@ -115,29 +112,6 @@ def test_each_member_of_a_cluster_restores_the_same_store(
         assert state.current_revision == history.applier.state.current_revision
         assert found is not None
         assert (found.value, found.lease) == (b"again", 5)
-
-
-def test_a_restored_store_is_trusted_and_has_a_checksum(file, tmp_path):
-    assert restored(file, tmp_path / "a", "a", "tcp://127.0.0.1:1") == 0
-    store = tmp_path / "a" / "db" / "data.mdb"
-    assert lmdb_trust.is_usable(store.parent, "another boot")
-    load_file(store, tmp_path / "loaded")
-    content = bytearray(store.read_bytes())
-    content[-1] ^= 1
-    store.write_bytes(content)
-    with pytest.raises(lmdb.CorruptedError):
-        load_file(store, tmp_path / "loaded")
-
-
-def test_a_restored_store_is_refused_beside_another_log(file, tmp_path):
-    own, other = tmp_path / "own", tmp_path / "other"
-    for directory in (own, other):
-        assert restored(file, directory, "a", "tcp://127.0.0.1:1") == 0
-    refuse_mixed_directories(MemberDirectories(own, own / "wal"))
-    (own / "db").rename(tmp_path / "aside")
-    (other / "db").rename(own / "db")
-    with pytest.raises(DataDirMismatch):
-        refuse_mixed_directories(MemberDirectories(own, own / "wal"))
 
 
 def test_a_directory_that_is_not_empty_is_refused_and_an_empty_one_is_not(
@@ -302,7 +276,7 @@ def test_a_directory_that_cannot_be_renamed_is_filled(file: Path, tmp_path: Path
     (tmp_path / "data").symlink_to(disk)
     data_dir = ["--data-dir", str(tmp_path / "data")]
     assert run(["snapshot", "restore", str(file), *data_dir, "--wal-dir", str(logs)]) == 0
-    assert sorted(each.name for each in disk.iterdir()) == ["db", "lost+found", "member"]
+    assert sorted(each.name for each in disk.iterdir()) == ["lost+found", "member"]
     assert list(logs.glob("*.wal"))
     assert disk.is_dir()
 
