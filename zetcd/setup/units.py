@@ -50,7 +50,7 @@ TimeoutStopSec=90
 # Create /var/lib/zetcd, accessible only to the member.
 StateDirectory=zetcd
 StateDirectoryMode=0700
-# Create /run/zetcd, which holds the store unless /dev/shm is larger. It must be preserved if the member is killed.
+# Create /run/zetcd, which holds the store unless /dev/shm has more room. It must be preserved after a kill.
 RuntimeDirectory=zetcd
 RuntimeDirectoryMode=0700
 RuntimeDirectoryPreserve=yes
