@@ -88,8 +88,12 @@ def test_etcd_refuses_a_volume_whose_stale_files_were_deleted_as_documented(tmp_
     with MemberProcess([etcd, *arguments], directory=tmp_path):
         wait_until(lambda: any(tmp_path.glob("etcd/member/wal/*.wal")), "etcd has a log")
     page = (ROOT / "docs/compose.md").read_text()
-    (script,) = re.findall(r"sh -c 'cd /(etcd/member .*)'", page)
-    subprocess.run(["sh", "-c", f"cd {script}"], cwd=tmp_path, check=True)
+    (script,) = re.findall(r"sh -c '(.*cd /etcd/member .*)'", page)
+    command = ["sh", "-c", script.replace(" /etcd/", " etcd/")]
+    assert subprocess.call(command, cwd=tmp_path) != 0, "nothing is deleted without an import"
+    assert has_etcd_data(tmp_path / "etcd")
+    (tmp_path / "etcd/zetcd/wal").mkdir(parents=True)
+    subprocess.run(command, cwd=tmp_path, check=True)
     assert not has_etcd_data(tmp_path / "etcd")
     refused = subprocess.run(
         [etcd, *arguments], cwd=tmp_path, capture_output=True, timeout=PATIENCE_SECONDS, check=False
