@@ -28,7 +28,7 @@ def test_a_repair_does_no_harm() -> None:
 
 def test_a_suspected_store_is_not_given_up_on_the_reports_of_stopped_members() -> None:
     with quiet_log():
-        assert {"suspected store", "log kept"} <= run_accident(423).counts.keys()
+        assert {"suspected store", "log kept"} <= run_accident(262).counts.keys()
 
 
 def test_the_same_seed_gives_the_same_accident() -> None:
