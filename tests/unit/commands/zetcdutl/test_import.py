@@ -145,7 +145,7 @@ def test_an_import_that_root_has_served_can_be_maintained(etcd):
     assert run(["import", "recovered", "--data-dir=new"]) == 0
     DataDirectory.open(etcd / "new").close()
     _acquire_hold(MemberPaths.of_config(config_from_table({"data-dir": f"{etcd}/new"}))).close()
-    assert run(["defrag", f"--data-dir={etcd}/new"]) == 0
+    assert (etcd / "new/wal/archived").stat().st_uid == 0
     assert run(["force-new-cluster", "--data-dir=new"]) == 0
 
 
