@@ -69,6 +69,8 @@ COMPILED := PYTHONSAFEPATH=1 PYTHONPATH="$(CURDIR)/$(RELEASE):$(CURDIR)"
 PREFER_COMPILED = $(MAKE) --no-print-directory $(RELEASE)/.stamp || { rm -rf $(RELEASE); echo "zetcd: measuring the sources"; }
 # Tests of real processes run the compiled wheel, which users install. ZETCD_COMPILE=0 selects the sources instead.
 BUILD := $(if $(filter 0,$(ZETCD_COMPILE)),,$(RELEASE)/.stamp)
+# The manual's tests run `make wheel`. If even a page were outdated, that would replace the build under the other tests.
+CURRENT_BUILD := $(if $(BUILD),wheel)
 BUILD_PYTHON := env $(if $(BUILD),$(COMPILED) ZETCD_IS_COMPILED=1) $(BIN)/python
 RUN_TESTS := $(BUILD_PYTHON) -m pytest -o pythonpath=
 # Runs the tests that a marker expression selects. The models patch classes, so they need the sources.
@@ -264,11 +266,11 @@ test: $(VENV)/.dev-stamp ## run linters, type checks, non-cluster tests and one 
 	@exec $(BIN)/python -m pytest -n $(or $(JOBS),3) -m "not extended" $(PYTEST)
 
 .PHONY: test-extended
-test-extended: $(VENV)/.dev-stamp $(BUILD) ## run the simulations, and the tests of clusters, clients, releases and the manual on the compiled wheel (ZETCD_COMPILE=0 uses the sources, here and in the long suites)
+test-extended: $(VENV)/.dev-stamp $(CURRENT_BUILD) ## run the simulations, and the tests of clusters, clients, releases and the manual on the compiled wheel (ZETCD_COMPILE=0 uses the sources, here and in the long suites)
 	@$(call run_tier,(extended or integration) and not overlapping)
 
 .PHONY: test-overlapping
-test-overlapping: $(VENV)/.dev-stamp $(BUILD) ## run the long tests that CI skips because they overlap with other tests (part of `make test-long`)
+test-overlapping: $(VENV)/.dev-stamp $(CURRENT_BUILD) ## run the long tests that CI skips because they overlap with other tests (part of `make test-long`)
 	@$(call run_tier,overlapping)
 
 .PHONY: test-compiled
