@@ -124,10 +124,11 @@ def test_members_join_and_one_is_replaced(site, tmp_path):
 
     config = tmp_path / "a/config.toml"
     audit = f'[audit]\nfile = "{tmp_path}/audit.log"\n'
-    config.write_text(f"quota-backend-bytes = {5 << 30}\n{config.read_text()}{audit}")
+    edited = config.read_text().replace("ttl=1h", "ttl=5m")
+    config.write_text(f"quota-backend-bytes = {5 << 30}\n{edited}{audit}")
     site.stop("a")
     site.start("a")
-    assert "not carried over: audit.file, the archive's retention." in site.join("b")
+    assert "not carried over: auth-token, audit.file, the archive's retention." in site.join("b")
     both = ",".join(f"https://127.0.0.1:{site.ports[name]}" for name in "ba")
     assert f'ZETCD_ENDPOINTS="{both}"' in (tmp_path / "b/root.env").read_text()
     assert load_config("b/config.toml").quota_bytes() == 5 << 30

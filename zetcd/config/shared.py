@@ -32,4 +32,7 @@ def changed_settings(config: Config) -> dict[str, str]:
         for line in write_section(section, is_whole=False)
     )
     always = {each: toml_of(getattr(config, each.replace("-", "_"))) for each in _ALWAYS}
-    return always | {name: value if is_shared(name) else "" for name, _, value in lines}
+    changed = {name: value if is_shared(name) else "" for name, _, value in lines}
+    # ``join`` writes its own ``auth-token``, so it needs the options to notice a difference. The paths stay private.
+    token = ",".join(each for each in config.auth_token.split(",") if "-key=" not in each)
+    return always | changed | {"auth-token": toml_of(token)}

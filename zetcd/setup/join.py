@@ -84,7 +84,9 @@ def _adopt_settings(host: Host, config: Config, seen: overview.Overview) -> None
         archiving.write_retention(host, units.retention_in(retention))
     own = changed_settings(config)
     lacking = [
-        name for name in seen.settings if name not in own and name not in _BOOTSTRAP_SETTINGS
+        name
+        for name, value in seen.settings.items()
+        if name not in _BOOTSTRAP_SETTINGS and (name not in own or value not in ("", own[name]))
     ]
     lacking += [] if seen.settings else ["all changes to config.toml except the quota"]
     lacking += ["the archive's retention"] if retention is None else []

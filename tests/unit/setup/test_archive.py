@@ -17,7 +17,7 @@ from zetcd.backup.recoverable import mounted_archive, why_unrestorable
 from zetcd.backup.repository import StoredArchive
 from zetcd.backup.stores.directory import DirectoryStore
 from zetcd.commands.backup.options import ArchiveSource
-from zetcd.config import config_from_table
+from zetcd.config import config_from_table, load_config
 from zetcd.config.installation import archive_target, setup_directory
 from zetcd.config.shared import changed_settings
 from zetcd.core.archive.manifests import HistoryRecord
@@ -122,6 +122,12 @@ def test_a_new_member_takes_limits_but_no_paths():
     told |= {"max-of-a-later-release": "1", "data-dir": '"/elsewhere"'}
     defaults = {"auto-compaction-retention": "0", "auto-disarm-nospace": False}
     assert with_shared({"auto-disarm-nospace": True}, told) == limits | defaults
+
+
+def test_a_member_reports_its_token_options_without_the_key_files(host):
+    config = load_config(host.config_file)
+    assert changed_settings(config)["auth-token"] == '"jwt,sign-method=ES256,ttl=1h"'
+    assert changed_settings(config_from_table({"auth-token": ""}))["auth-token"] == '""'
 
 
 def test_certificates_and_commands_follow_the_host_name_and_a_new_address(host, monkeypatch):
