@@ -160,7 +160,10 @@ class EtcdGateway(ProtocolGateway):
         self._responses = ResponseEncoder(options.cluster_id, options.node_id)
         slow_requests = SlowRequests(options.slow_request_seconds)
         self._outbox = Outbox(
-            self._calls, on_defect=self._fail_call, on_overflow=self._end_slow_call
+            self._calls,
+            dead_after_seconds=options.dead_after_seconds,
+            on_defect=self._fail_call,
+            on_overflow=self._end_slow_call,
         )
         self._replies = EtcdReplies(
             self._outbox,

@@ -29,8 +29,8 @@ STREAM_BYTES_MAX: Final = 256 * 1024 * 1024
 RESPONSE_BYTES_MAX: Final = 128 * 1024 * 1024
 #: A client is considered stalled if it has not read anything for this long.
 STALL_SECONDS: Final = 3.0
-#: A buffered list is dropped if its client has not read anything for this long.
-_WHOLE_STALL_SECONDS: Final = 15.0
+#: The client of a buffered list may always pause for this long.
+_DEAD_AFTER_SECONDS_MIN: Final = 15.0
 #: The memory overhead of each queued job, in bytes.
 _JOB_BYTES: Final = 512
 
@@ -69,12 +69,15 @@ class Outbox:
         transport: CallTransport,
         stream_bytes_max: int = STREAM_BYTES_MAX,
         *,
+        dead_after_seconds: float = 0.0,
         on_defect: Callable[[int, Exception], None] = _raise,
         on_overflow: Callable[[int, ZetcdError], None] = _raise,
     ) -> None:
         """Create an empty outbox. Both callbacks must terminate the given call and remove it from the outbox."""
         self.transport = transport
         self._stream_bytes_max = stream_bytes_max
+        #: A buffered list is dropped if its client has not read anything for this long.
+        self._dead_after_seconds = max(dead_after_seconds, _DEAD_AFTER_SECONDS_MIN)
         self._waiting: dict[int, _QueuedOutput] = {}
         self._due: dict[int, _QueuedOutput] = {}
         #: The calls of `send_whole` that may still have queued output. The range buffer limits their number.
@@ -203,8 +206,8 @@ class Outbox:
         self._whole = [token for token in self._whole if token in self._waiting]
         for token in self._whole:
             waiting = self._waiting.get(token)
-            if waiting is not None and now - waiting.progress_at > _WHOLE_STALL_SECONDS:
-                detail = f"the client has read nothing for {_WHOLE_STALL_SECONDS:g} s"
+            if waiting is not None and now - waiting.progress_at > self._dead_after_seconds:
+                detail = f"the client has read nothing for {self._dead_after_seconds:g} s"
                 self._on_overflow(token, ClientTooSlow(detail))
 
     def _step(self, waiting: _QueuedOutput) -> int:

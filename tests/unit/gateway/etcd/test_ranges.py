@@ -104,8 +104,8 @@ def test_the_header_of_a_stream_comes_with_its_last_keys(limit):
     assert keys == [b"k%06d" % number for number in range(limit or 100)]
 
 
-def stage_with(free_bytes):
-    return EtcdStage(dataclasses.replace(options_of(), free_bytes=free_bytes))
+def stage_with(free_bytes, **limits):
+    return EtcdStage(dataclasses.replace(options_of(**limits), free_bytes=free_bytes))
 
 
 def test_a_member_with_little_free_memory_buffers_no_large_list():
@@ -115,15 +115,16 @@ def test_a_member_with_little_free_memory_buffers_no_large_list():
     assert stage.gateway.facts()["read_twice"] == 1
 
 
-def test_a_buffered_list_is_dropped_when_its_client_stops_reading():
-    stage = stage_with(free_bytes=2**32)
+@pytest.mark.parametrize(("missed", "seconds"), [(3, 10), (15, 20)])
+def test_a_buffered_list_is_dropped_when_its_client_stops_reading(missed, seconds):
+    stage = stage_with(free_bytes=2**32, dead_after_missed=missed)
     stage.fill(10, bytes(1_000_000))
     stage.begin(stage.peer(reads=False), "KV/Range", pb.RangeRequest(**ALL))
     for _ in range(20):
         stage.turn()
         stage.confirm_reads()
     for stalled in (1, 0):
-        stage.now += 10
+        stage.now += seconds
         stage.turn()
         assert stage.gateway.facts()["stalled"] == stalled
 
