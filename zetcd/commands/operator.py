@@ -6,6 +6,7 @@ import sys
 
 import click
 
+from zetcd.common.extras import install_command
 from zetcd.errors import ExitCode
 
 
@@ -73,7 +74,7 @@ def operator_command(namespace: str, image_repository: str, **waits: float) -> N
         from zetcd.operator.effects.loop import run  # noqa: PLC0415 - needs the extra
     except ModuleNotFoundError as error:
         click.echo(
-            f"zetcd operator requires {error.name}; install it with: pip install 'zetcd[operator]'",
+            f"zetcd operator requires {error.name}; install it with: {install_command('operator')}",
             err=True,
         )
         sys.exit(ExitCode.FAILED)

@@ -9,6 +9,7 @@ from urllib.parse import unquote, urlsplit
 
 from zetcd.backup.stores.directory import DirectoryStore
 from zetcd.backup.stores.object_store import ObjectStore
+from zetcd.common.extras import install_command
 from zetcd.errors import InvalidArgument
 
 _CLOUDS: Final = ("s3", "gs", "az")
@@ -73,6 +74,6 @@ def _cloud(url: str, field: str, *, may_ask_metadata: bool, caller_retries: bool
         if error.name != "obstore":
             raise
         raise InvalidArgument(
-            f"{parts.scheme}:// requires the obstore package: pip install 'zetcd[backup]'"
+            f"{parts.scheme}:// requires the obstore package: {install_command('backup')}"
         ) from None
     return CloudStore(url, may_ask_metadata=may_ask_metadata, caller_retries=caller_retries)

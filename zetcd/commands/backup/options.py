@@ -15,6 +15,7 @@ from typing import TYPE_CHECKING, Final, NamedTuple
 
 import click
 
+from zetcd.common.extras import install_command
 from zetcd.common.units import seconds_in
 from zetcd.errors import (
     CorruptArchive,
@@ -387,7 +388,7 @@ def require_age() -> Iterator[None]:
         if error.name != "pyrage":
             raise
         raise InvalidArgument(
-            "encryption requires the pyrage package: run pip install 'zetcd[backup]'"
+            f"encryption requires the pyrage package: run {install_command('backup')}"
         ) from None
 
 

@@ -38,5 +38,5 @@ def test_a_directory_that_is_missing_may_be_a_disk(tmp_path: Path) -> None:
 def test_what_has_to_be_installed_is_named(monkeypatch: pytest.MonkeyPatch) -> None:
     monkeypatch.setitem(sys.modules, "obstore", None)
     monkeypatch.delitem(sys.modules, "zetcd.backup.stores.cloud", raising=False)
-    with pytest.raises(InvalidArgument, match=r"pip install 'zetcd\[backup\]'"):
+    with pytest.raises(InvalidArgument, match=r"/python\S* -m pip install 'zetcd\[backup\]'"):
         open_store("s3://bucket/prod", "--to")
