@@ -9,7 +9,7 @@ from typing import Final
 
 from zetcd.health.verdict import Finding, MemberHealth, MemberState, Severity, Step, codes
 from zetcd.health.verdict.roster import Roster
-from zetcd.health.verdict.service import READ_LOG
+from zetcd.health.verdict.service import READ_LOG, RESTART_ARCHIVER
 from zetcd.health.words import join_names, label, timestamp
 from zetcd.messages.health import ArchiveCondition, MemberReport, WriteFailure
 from zetcd.messages.request_text import printable
@@ -218,7 +218,7 @@ def _backup(
     if archive.silent_seconds:
         code = codes.BACKUP_STOPPED
         text = f"The archiver on {name} has been inactive for {archive.silent_seconds:,} s."
-        steps.append(Step("Restart the archiver."))
+        steps.append(RESTART_ARCHIVER)
     elif archive.behind_seconds:
         code = codes.BACKUP_BEHIND
         text = (
