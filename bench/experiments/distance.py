@@ -30,7 +30,7 @@ from bench.peers.build import build_program
 from bench.report.manual import markdown
 from bench.report.publishing import save_table
 from bench.systems.cluster import MEMBERS, Cluster, ClusterLate
-from bench.systems.member import MemberPlan
+from bench.systems.member import MemberPlan, founder_flags
 from bench.systems.network import PERFECT, Line, Machine, Network, network_missing
 from zetcd.client import Client, LeaseSession, Lock
 from zetcd.errors import ZetcdError
@@ -49,21 +49,16 @@ def cluster_on(
 ) -> Cluster:
     """Return a cluster with one member on each machine."""
     directory = Directory(system)
-    peers = [
-        tls.url_of(tls.endpoint_at(_PEER_PORT, each.address, is_tls=is_tls)) for each in machines
-    ]
-    everyone = ",".join(f"m{number}={url}" for number, url in enumerate(peers))
+    peers = {
+        f"m{number}": tls.url_of(tls.endpoint_at(_PEER_PORT, each.address, is_tls=is_tls))
+        for number, each in enumerate(machines)
+    }
     plans = []
     for number, machine in enumerate(machines):
         name, endpoint = f"m{number}", tls.endpoint_at(_CLIENT_PORT, machine.address, is_tls=is_tls)
         flags = (
-            f"--name={name}",
             f"--data-dir={directory.path / name}",
-            f"--listen-client-urls={tls.url_of(endpoint)}",
-            f"--advertise-client-urls={tls.url_of(endpoint)}",
-            f"--listen-peer-urls={peers[number]}",
-            f"--initial-advertise-peer-urls={peers[number]}",
-            f"--initial-cluster={everyone}",
+            *founder_flags(name, peers, tls.url_of(endpoint)),
             *tls.member_flags(endpoint),
         )
         plans.append(MemberPlan(name, (*machine.prefix, *program, *flags), endpoint))

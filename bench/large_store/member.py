@@ -7,7 +7,6 @@ import json
 import os
 import signal
 import socket
-import subprocess
 import threading
 import time
 from collections.abc import Callable, Sequence
@@ -19,6 +18,7 @@ import psutil
 
 from bench import tls
 from bench.memory import memory_of
+from bench.systems.member import MemberProcess
 from zetcd.client import Client
 from zetcd.errors import ZetcdError
 from zetcd.runtime.lmdb.memory_directory import remove_orphans
@@ -58,7 +58,7 @@ class Member:
         self.file_bytes_max = self.memory_bytes_max = 0
         #: The peak memory usage excluding both the page cache and an in-memory store.
         self.heap_bytes_max = 0
-        self._process: subprocess.Popen[bytes] | None = None
+        self._process: MemberProcess | None = None
 
     def identity(self, *others: Member) -> list[str]:
         """Return the flags that are used both to start and to restore this member."""
@@ -81,8 +81,7 @@ class Member:
             *tls.member_flags(self.client_url),
         ]
         command = [*self.system.server, *self.identity(*others), *flags]
-        with self._log.open("ab") as log:
-            self._process = subprocess.Popen(command, stdout=log, stderr=log, process_group=0)
+        self._process = MemberProcess(command, self._log, has_own_session=True)
         threading.Thread(target=self._keep_sampling, args=(self._process,), daemon=True).start()
 
     def client(self, timeout: float = 600.0) -> Client:
@@ -116,7 +115,7 @@ class Member:
     def kill(self) -> None:
         """Simulate a machine crash by killing all of the member's processes and discarding any in-memory store."""
         if self._process is not None:
-            processes = self._processes()
+            processes = self._process.tree()
             with suppress(ProcessLookupError):
                 os.killpg(self._process.pid, signal.SIGKILL)
             self._process.wait()
@@ -133,7 +132,7 @@ class Member:
                     total += 512 * Path(folder, name).stat().st_blocks
         return total
 
-    def _keep_sampling(self, process: subprocess.Popen[bytes]) -> None:
+    def _keep_sampling(self, process: MemberProcess) -> None:
         measure_at = 0.0
         while self._process is process:
             if time.monotonic() >= measure_at:
@@ -144,10 +143,3 @@ class Member:
                 measure_at = time.monotonic() + _MEMORY_SECONDS
             self.file_bytes_max = max(self.file_bytes_max, self.file_bytes())
             time.sleep(_SAMPLE_SECONDS)
-
-    def _processes(self) -> list[psutil.Process]:
-        with suppress(psutil.Error):
-            if (process := self._process) is not None:
-                first = psutil.Process(process.pid)
-                return [first, *first.children(recursive=True)]
-        return []

@@ -49,9 +49,10 @@ class MemberProcess(subprocess.Popen[bytes]):
         *,
         environment: Mapping[str, str] | None = None,
         directory: Path | None = None,
+        has_own_session: bool = False,
         dies_with_thread: bool = False,
     ) -> None:
-        """Start the member in a new session, so that only the caller receives Ctrl-C.
+        """Start the member.
 
         Args:
             command: the program and its arguments.
@@ -59,6 +60,8 @@ class MemberProcess(subprocess.Popen[bytes]):
             environment: all of the member's variables. The default is the caller's environment, which selects the
                 build and the crash log.
             directory: the working directory.
+            has_own_session: whether the member leaves the caller's session and process group. It then survives the
+                signal that ends a test run, such as Ctrl-C.
             dies_with_thread: whether the kernel kills the member when the calling thread exits. This runs Python
                 between fork and exec, which is unsafe in a process that uses grpcio, such as pytest.
         """
@@ -70,7 +73,7 @@ class MemberProcess(subprocess.Popen[bytes]):
                 stdin=subprocess.DEVNULL,
                 stdout=output,
                 stderr=output,
-                start_new_session=True,
+                start_new_session=has_own_session,
                 preexec_fn=partial(die_with_parent, os.getpid()) if dies_with_thread else None,
             )
 
@@ -129,7 +132,9 @@ class Member:
         assert self._process is None, f"{self.plan.name} runs already"
         before = self.disk.command() if self.disk is not None else []
         command = [*before, *self.plan.command]
-        self._process = MemberProcess(command, self.log, dies_with_thread=True)
+        self._process = MemberProcess(
+            command, self.log, has_own_session=True, dies_with_thread=True
+        )
         self._directory.remember(self._process.pid)
         end_if_interrupted()
 

@@ -82,6 +82,7 @@ class Pods:
             log,
             environment=ENVIRONMENT | self.variables | {"POD_NAMESPACE": self.namespace},
             directory=self.volume(number),
+            has_own_session=True,
         )
 
     def probe(self, number):

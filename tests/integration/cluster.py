@@ -120,7 +120,9 @@ initial-cluster = "{initial_cluster}"
         command = [*zetcd, "supervise", self.config_path]
         environment = {**os.environ, **self.machine_environment, **variables}
         with self.on_machine():
-            self.process = MemberProcess(command, self.log_path, environment=environment)
+            self.process = MemberProcess(
+                command, self.log_path, environment=environment, has_own_session=True
+            )
 
     def on_machine(self) -> contextlib.AbstractContextManager[None]:
         """Return a context manager inside which processes and sockets are created on the node's machine."""

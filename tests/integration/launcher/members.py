@@ -39,6 +39,7 @@ class Member:
             self._log_path,
             environment={"PATH": "/usr/bin:/bin", **build_variables(), **(environment or {})},
             directory=directory,
+            has_own_session=True,
         )
 
     def lines(self) -> list[dict[str, object]]:
