@@ -58,11 +58,11 @@ def blocks_of(part: str, rounds: Rounds, plan: Plan) -> dict[str, str]:
     block = {"lists": "lists", "sudden": "sudden"}.get(part, f"production/{part}")
     return {
         block: markdown((_title(part, plan), *SYSTEMS), rows),
-        f"headline/{part}": "\n".join(_sentences(cells, plan)),
+        f"headline/{part}": "\n".join(_sentences(cells)),
     }
 
 
-def _sentences(cells: Mapping[Row, Sequence[str]], plan: Plan) -> Iterator[str]:
+def _sentences(cells: Mapping[Row, Sequence[str]]) -> Iterator[str]:
     if parts.BUSY_PUT in cells:
         theirs, ours = (
             "fails" if c == "failed" else f"takes {c} ms" for c in cells[parts.BUSY_PUT]
@@ -75,6 +75,6 @@ def _sentences(cells: Mapping[Row, Sequence[str]], plan: Plan) -> Iterator[str]:
     if parts.FAILED in cells:
         theirs, ours = map(" of ".join, zip(cells[parts.FAILED], cells[parts.SENT], strict=True))
         yield (
-            f"When all disks suddenly take {parts.SUDDEN_DELAY_SECONDS} s per request for {plan.slow_seconds:g} s, "
-            f"at {parts.SUDDEN_RATE} puts per second, {ours} puts fail with zetcd and {theirs} with etcd."
+            f"When all disks suddenly take {parts.SUDDEN_DELAY_SECONDS} s per request, "
+            f"{ours} puts fail with zetcd and {theirs} with etcd."
         )

@@ -14,7 +14,7 @@ DISKS = {
     "follower": "one follower's disk",
     "two": "two disks",
     "all": "all disks",
-    SINGLE: "the disk of a single member",
+    SINGLE: "a one-member cluster's disk",
 }
 VARIANTS = {
     "": "",
@@ -140,7 +140,7 @@ def _row(point: SweepPoint, columns: _Columns) -> tuple[str, ...]:
 def case_in_words(case: Case) -> str:
     """Return the name used for a case in the manual."""
     if case.fault == HEALTHY:
-        return ("a healthy single member" if case.who else "healthy") + VARIANTS[case.variant]
+        return ("a healthy one-member cluster" if case.who else "healthy") + VARIANTS[case.variant]
     if case.is_outage:
         return f"a {case.seconds:g} s {case.fault} of {DISKS[case.who]}"
     return f"{case.amount:,} {_UNITS[case.fault]} on {DISKS[case.who]}{VARIANTS[case.variant]}"
