@@ -22,7 +22,9 @@ def run_hatchling(project, repository, *arguments):
     return subprocess.check_output(command, cwd=project, env=environment, encoding="utf-8")
 
 
-@pytest.mark.parametrize(("folder", "name"), [(".", "zetcd"), ("clients/python", "zetcd-client")])
+@pytest.mark.parametrize(
+    ("folder", "name"), [(".", "'zetcd[backup]'"), ("clients/python", "zetcd-client")]
+)
 def test_a_description_installs_its_package_and_links_to_the_tag(folder, name):
     text = run_hatchling(ROOT / folder, REPOSITORY, "metadata", "readme")
     assert re.findall(r"pip install (.*)", text)[0] == name
