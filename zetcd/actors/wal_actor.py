@@ -103,11 +103,6 @@ _STAGGER_SHARE: Final = 16
 _SAMPLES_MAX: Final = 1_024
 #: As in etcd, an fdatasync that takes longer than this is logged as a warning.
 _SLOW_SYNC_SECONDS: Final = 1.0
-#: The disk has suddenly become slow if a batch takes this long, and `_SUDDEN_FACTOR` times as long as the one before.
-_SUDDEN_SECONDS: Final = 0.5
-_SUDDEN_FACTOR: Final = 8
-#: Gateways hold back writes during such a batch. The next batch waits this long, so that those writes do not miss it.
-_GATHER_SECONDS: Final = 0.05
 
 
 def neighbours(_config: Config, _instance: int) -> tuple[Address, ...]:
@@ -241,8 +236,6 @@ class WalActor(Actor):
         #: The requests that have not been handled yet, in order of arrival.
         self._pending: deque[StorageAppend | LogRead] = deque()
         self._pressure = DiskPressure()
-        self._batch_seconds = 0.0
-        self._gather_until = 0.0
         self._fsync_us_last = 0
         self._fsync_us: deque[int] = deque(maxlen=_SAMPLES_MAX)
         self._batch_entries: deque[int] = deque(maxlen=_SAMPLES_MAX)
@@ -301,8 +294,6 @@ class WalActor(Actor):
 
     def advance(self, now: float) -> None:
         """Persist one batch, send its responses, and then serve the reads that were queued with it."""
-        if now < self._gather_until and not self.is_draining:
-            return
         group, reads = self._take_group()
         if self._mark is not None:
             # Write the mark first, so that it depends only on entries that are already durable.
@@ -323,8 +314,6 @@ class WalActor(Actor):
 
     def wait_seconds(self, now: float) -> float:
         """Return how long the loop may sleep, which is 0 while any work is pending."""
-        if now < self._gather_until:
-            return self._gather_until - now
         if self._pending or self._releaser.is_due:
             return 0.0
         due = (
@@ -367,7 +356,7 @@ class WalActor(Actor):
                 time.sleep(delay_seconds)
             self._storage.sync()
             fsync_us = int((self.clock.now() - started) * 1_000_000)
-            self._record_duration(started - began + fsync_us / 1_000_000 - delay_seconds)
+            self._storage.record_duration(started - began + fsync_us / 1_000_000 - delay_seconds)
             if fsync_us > _SLOW_SYNC_SECONDS * 1_000_000:
                 structlog.get_logger().warning(
                     "slow fdatasync",
@@ -383,12 +372,6 @@ class WalActor(Actor):
         self._buffered_entries += entries_count
         if self._release(group):
             self._notify_raft()
-
-    def _record_duration(self, seconds: float) -> None:
-        self._storage.record_duration(seconds)
-        if seconds >= max(_SUDDEN_SECONDS, _SUDDEN_FACTOR * self._batch_seconds):
-            self._gather_until = self.clock.now() + _GATHER_SECONDS
-        self._batch_seconds = seconds
 
     def _test_delay_seconds(self, now: float) -> float:
         """Return the artificial delay to add to this fdatasync. It is nonzero only when testing slow disks."""

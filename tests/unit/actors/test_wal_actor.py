@@ -136,15 +136,6 @@ def test_a_batch_is_bounded_and_the_rest_follows_at_once() -> None:
     assert node.actor.wait_seconds(0.0) > 0.0
 
 
-def test_only_the_first_slow_batch_is_followed_by_a_pause_for_held_writes(node: Node) -> None:
-    node.disk.before_call = lambda kind: node.clock.advance(kind == "fdatasync")
-    assert node.send(append(1))
-    assert node.send(append(2)) == []
-    node.clock.advance(node.actor.wait_seconds(node.clock.now()))
-    assert [each.entries_count for each in node.send(append(3))] == [2]
-    assert node.send(append(4))
-
-
 def test_responses_without_anything_to_write_need_no_disk(node: Node) -> None:
     node.send(append(1))
     node.disk.calls.clear()
