@@ -107,6 +107,11 @@ def test_the_machines_return_after_two_years(site):
 def test_a_lost_machine_is_replaced(site):
     site["node1"].copy(site["node3"].path("/etc/zetcd"), f"{HOME}/old")
     site.new_machine("node3")
+    # The new machine can be up before the others have noticed the loss.
+    wait_until(
+        lambda: "member-missing" in site["node1"].type("zetcdctl status -w json")[1],
+        "node3 is missed",
+    )
     site.type(CHAPTERS["Replace a lost machine"])
     site.assert_healthy()
 
