@@ -14,6 +14,7 @@ from statistics import median
 from typing import Final, NamedTuple
 
 from bench import builds, tls
+from bench.guard import interruptible
 from bench.large_store.member import System
 from bench.large_store.steps import Plan, Run, Sizes, Times, churn
 from bench.peers.build import build_program
@@ -224,4 +225,5 @@ def main() -> int:
 
 
 if __name__ == "__main__":
-    sys.exit(main())
+    with interruptible():
+        sys.exit(main())
