@@ -15,7 +15,7 @@ from tests.manual import setup_guide
 from tests.manual.machines import HOME, deliver
 from tests.manual.procedures import PROFILE, bucket
 from tests.manual.setup_guide import CHAPTERS, set_clock
-from tests.manual.terminal import MEMBERS
+from tests.manual.terminal import MEMBERS, advice
 
 pytestmark = [pytest.mark.integration, pytest.mark.systemd, pytest.mark.timeout(1200)]
 
@@ -108,10 +108,7 @@ def test_a_lost_machine_is_replaced(site):
     site["node1"].copy(site["node3"].path("/etc/zetcd"), f"{HOME}/old")
     site.new_machine("node3")
     # The new machine can be up before the others have noticed the loss.
-    wait_until(
-        lambda: "member-missing" in site["node1"].type("zetcdctl status -w json")[1],
-        "node3 is missed",
-    )
+    advice(site["node1"], "member-missing", "zetcd join join.secret --replace node3")
     site.type(CHAPTERS["Replace a lost machine"])
     site.assert_healthy()
 
