@@ -69,7 +69,7 @@ COMPILED := PYTHONSAFEPATH=1 PYTHONPATH="$(CURDIR)/$(RELEASE):$(CURDIR)"
 PREFER_COMPILED = $(MAKE) --no-print-directory $(RELEASE)/.stamp || { rm -rf $(RELEASE); echo "zetcd: measuring the sources"; }
 # Tests of real processes run the compiled wheel, which users install. ZETCD_COMPILE=0 selects the sources instead.
 BUILD := $(if $(filter 0,$(ZETCD_COMPILE)),,$(RELEASE)/.stamp)
-# The manual's tests run `make wheel`. If even a page were outdated, that would replace the build under the other tests.
+# The manual's tests run `make wheel`. Run it first, so that it does not replace a build that tests are using.
 CURRENT_BUILD := $(if $(BUILD),wheel)
 BUILD_PYTHON := env $(if $(BUILD),$(COMPILED) ZETCD_IS_COMPILED=1) $(BIN)/python
 RUN_TESTS := $(BUILD_PYTHON) -m pytest -o pythonpath=
