@@ -7,7 +7,6 @@ recipients.
 from __future__ import annotations
 
 import shutil
-import tempfile
 from contextlib import closing
 from pathlib import Path
 from typing import Final, cast
@@ -20,6 +19,7 @@ from zetcd.common.keys.encryption import EncryptionKeys
 from zetcd.common.scalars import Revision
 from zetcd.config.tree import MAP_BYTES_MIN
 from zetcd.core.apply.tables import awaits_conversion, keep_only_key, load_encryption_keys
+from zetcd.offline.scratch import scratch_directory
 from zetcd.runtime.files.checkpoints import CheckpointFiles
 from zetcd.runtime.files.durable import OSFileSystem
 from zetcd.runtime.lmdb.backend import LmdbBackend
@@ -60,8 +60,8 @@ def write_base(
         "the restore point must not be given as a revision, because a revision could fall in the middle of an entry"
     )
     archive.check_store()
-    with tempfile.TemporaryDirectory(prefix="zetcd-base-", dir=scratch) as name:
-        store, compacted = Path(name) / "store", Path(name) / "compacted"
+    with scratch_directory("base", scratch) as directory:
+        store, compacted = directory / "store", directory / "compacted"
         store.mkdir()
         with closing(replay_to_point(archive, point, store, progress)) as replay:
             revision, keys = replay.state.current_revision, replay.backend.keys
@@ -73,7 +73,7 @@ def write_base(
             shutil.rmtree(store)
             store = compacted
         convert_for_downgrade(store, keys)
-        files = CheckpointFiles(OSFileSystem(), str(Path(name) / "base"), archive.cluster_id)
+        files = CheckpointFiles(OSFileSystem(), str(directory / "base"), archive.cluster_id)
         with closing(LmdbBackend(store, map_bytes=MAP_BYTES_MIN, keys=keys)) as backend:
             info = files.make(LmdbSource(backend, map_bytes=MAP_BYTES_MIN))
         return revision, archive.put_base(files, info.name)

@@ -5,10 +5,8 @@ Like a restore, both commands build a temporary store.
 
 from __future__ import annotations
 
-import tempfile
-from bisect import bisect_left
-from collections.abc import Callable, Iterator
-from contextlib import closing, contextmanager
+from collections.abc import Callable, Generator, Iterator
+from contextlib import closing, contextmanager, suppress
 from dataclasses import replace
 from pathlib import Path
 from typing import Final, NamedTuple
@@ -18,18 +16,18 @@ from zetcd.backup.replay import ArchiveReplay, Progress
 from zetcd.backup.repository import StoredArchive
 from zetcd.backup.restore import annotate_last_good, begin_restore, replay_to_point
 from zetcd.common.scalars import Revision
-from zetcd.core.archive.cover import restore_chains, spans
+from zetcd.core.archive.cover import RestoreChain, restore_chains
+from zetcd.core.archive.segment import ArchiveSegment, Timestamp
 from zetcd.core.archive.times import time_text
 from zetcd.core.mvcc.backend import Table
 from zetcd.core.mvcc.range import execute_range
 from zetcd.core.mvcc.record import event_of
 from zetcd.core.mvcc.revision import pack_key, unpack_key
 from zetcd.core.mvcc.view import View
-from zetcd.errors import NotArchived
+from zetcd.errors import CorruptArchive, NotArchived
 from zetcd.messages.kv import Event, EventType, KeyValue, RangeRequest
+from zetcd.offline.scratch import scratch_directory
 
-#: The name prefix for temporary directories.
-_PREFIX: Final = "zetcd-look-"
 #: The number of keys to read per batch.
 _PAGE_KEYS: Final = 100
 
@@ -52,7 +50,7 @@ class Change(NamedTuple):
     """A single change to a key."""
 
     revision: Revision
-    #: The UTC time at which the archiver observed the change, or an empty string if unknown.
+    #: The UTC time at which the archiver observed the change.
     time: str
     event: Event
 
@@ -64,7 +62,11 @@ class Change(NamedTuple):
 
 @contextmanager
 def keys_at(
-    archive: StoredArchive, point: RestorePoint, wanted: KeyRange, progress: Progress
+    archive: StoredArchive,
+    point: RestorePoint,
+    wanted: KeyRange,
+    progress: Progress,
+    scratch: Path | None = None,
 ) -> Iterator[tuple[Revision, Iterator[KeyValue]]]:
     """Yield the revision at a restore point and an iterator over its keys.
 
@@ -74,8 +76,8 @@ def keys_at(
         NotArchived, CorruptArchive, ArchiveMismatch, OSError: see `restore.restore`.
     """
     with (
-        tempfile.TemporaryDirectory(prefix=_PREFIX) as name,
-        closing(replay_to_point(archive, point, Path(name), progress)) as replay,
+        scratch_directory("look", scratch) as directory,
+        closing(replay_to_point(archive, point, directory, progress)) as replay,
         replay.backend.read() as transaction,
     ):
         yield replay.state.current_revision, _paginate(View(transaction), wanted)
@@ -90,7 +92,7 @@ def _paginate(view: View, wanted: KeyRange) -> Iterator[KeyValue]:
         key = found[-1].key + b"\0"
 
 
-def changes(
+def changes(  # noqa: PLR0913 - independent of each other
     archive: StoredArchive,
     since: RestoreTarget,
     until: RestoreTarget,
@@ -98,8 +100,9 @@ def changes(
     progress: Progress,
     *,
     note: Callable[[str], None] = lambda _: None,
-) -> Iterator[Change]:
-    """Yield the changes to the requested keys, in revision order.
+    scratch: Path | None = None,
+) -> Generator[Change, None, None]:
+    """Yield the changes to the requested keys, in revision order, as the replay reaches them.
 
     Args:
         archive: the cluster's archive.
@@ -109,6 +112,7 @@ def changes(
         wanted: the keys to report.
         progress: called with the current log index.
         note: called with a message if some changes may be missing.
+        scratch: the directory in which to create the temporary store.
 
     Raises:
         NotArchived, CorruptArchive, ArchiveMismatch, OSError: see `restore.restore`.
@@ -117,24 +121,19 @@ def changes(
     start = _start(archive, since, end)
     if end.revision is None and start.route.last < end.index:
         raise NotArchived("the archive has a gap between the start and end points")
-    with tempfile.TemporaryDirectory(prefix=_PREFIX) as name:
+    with scratch_directory("look", scratch) as directory:
         route, replay = begin_restore(
-            archive, replace(start, revision=end.revision), Path(name), progress
+            archive, replace(start, revision=end.revision), directory, progress
         )
-        with closing(replay):
-            times = _Times(replay, replace(start, route=route), end)
-            with annotate_last_good(replay, end.revision):
-                times.execute(archive, progress)
+        with closing(replay), annotate_last_good(replay, end.revision):
+            first = start.revision or replay.state.current_revision + 1
             note(end.note)
             if since == RestoreTarget() and route.first:
-                note(f"changes before revision {times.first_revision} are not listed")
-            with replay.backend.read() as transaction:
-                table = transaction.table(Table.REV)
-                for key, record in table.scan(pack_key(times.first_revision, 0), None):
-                    revision, _ = unpack_key(key)
-                    event = event_of(revision, record)
-                    if event.kv.key in wanted:
-                        yield Change(revision, times.of(revision), event)
+                note(f"changes before revision {first} are not listed")
+            for timestamp in _timed_steps(replay, archive.segments(route), end, progress):
+                if start.revision is not None or timestamp.index > start.index:
+                    yield from _stored_changes(replay, first, wanted, time_text(timestamp.wall_ms))
+                first = max(first, replay.state.current_revision + 1)
 
 
 def _start(archive: StoredArchive, since: RestoreTarget, end: RestorePoint) -> RestorePoint:
@@ -146,55 +145,50 @@ def _start(archive: StoredArchive, since: RestoreTarget, end: RestorePoint) -> R
     if since.revision is not None:
         before = find(archive, RestoreTarget(revision=max(1, since.revision - 1)))
         return replace(before, revision=since.revision)
-    if since.wall_ms is not None and not _predates_history(archive, since.wall_ms):
-        return find(archive, since)
-    leading = [each for each in restore_chains(archive.contents()) if each.last >= end.route.last]
+    leading = (each for each in restore_chains(archive.contents()) if each.last >= end.route.last)
     route = min(leading, key=lambda each: each.first)
+    if since.wall_ms is not None and not _predates_history(archive, route, since.wall_ms):
+        return find(archive, since)
     return RestorePoint(route, route.first)
 
 
-def _predates_history(archive: StoredArchive, wall_ms: int) -> bool:
-    """Return whether the archive contains the cluster's entire history and the given time predates it."""
-    contents = archive.contents()
-    if [each.first for each in spans(contents)] != [0]:
-        return False
-    return wall_ms < archive.description(contents.segments[0]).marks[0].wall_ms
+def _predates_history(archive: StoredArchive, route: RestoreChain, wall_ms: int) -> bool:
+    """Return whether ``route`` contains every change that the cluster ever made, and the given time predates it."""
+    # The oldest files are not needed for a later time, so it does not matter if they are damaged or were just pruned.
+    with suppress(CorruptArchive, FileNotFoundError):
+        if route.segments and wall_ms < archive.description(route.segments[0]).marks[0].wall_ms:
+            return route.base is None or archive.revision_of(route.base) == 1
+    return False
 
 
-class _Times:
-    """Replays entries and records the time at which the archiver observed each revision."""
+def _timed_steps(
+    replay: ArchiveReplay, segments: Iterator[ArchiveSegment], end: RestorePoint, progress: Progress
+) -> Iterator[Timestamp]:
+    """Replay up to the end point. After each step, yield the timestamp at which the archiver observed its entries.
 
-    def __init__(self, replay: ArchiveReplay, start: RestorePoint, end: RestorePoint) -> None:
-        self._replay = replay
-        self._start = start
-        self._end = end
-        #: The first requested revision.
-        self.first_revision = start.revision or replay.state.current_revision + 1
-        self._revisions: list[Revision] = []
-        self._wall_times_ms: list[int] = []
-
-    def execute(self, archive: StoredArchive, progress: Progress) -> None:
-        """Replay all entries up to the end point.
-
-        Raises:
-            NotArchived: the archive ends before the last requested revision.
-        """
-        for segment in archive.segments(self._start.route):
-            for timestamp in segment.description.marks:
-                last = min(timestamp.index, self._end.index)
-                is_whole = self._replay.advance([segment.entries], last, progress)
-                revision = self._replay.state.current_revision
-                self._revisions.append(revision)
-                self._wall_times_ms.append(timestamp.wall_ms)
-                if self._start.revision is None and timestamp.index <= self._start.index:
-                    self.first_revision = revision + 1
-                if not is_whole or timestamp.index >= self._end.index:
+    Raises:
+        NotArchived: the archive ends before the last requested revision.
+    """
+    for segment in segments:
+        for timestamp in segment.description.marks:
+            last = min(timestamp.index, end.index)
+            for is_whole in replay.steps([segment.entries], last, progress):
+                yield timestamp
+                if not is_whole:
                     return
-        reached = self._replay.state.current_revision
-        if self._end.revision is not None and reached < self._end.revision:
-            raise NotArchived(f"the archive ends at revision {reached}")
+            if last == end.index:
+                return
+    reached = replay.state.current_revision
+    if end.revision is not None and reached < end.revision:
+        raise NotArchived(f"the archive ends at revision {reached}")
 
-    def of(self, revision: Revision) -> str:
-        """Return the time at which the archiver observed a revision."""
-        at = bisect_left(self._revisions, revision)
-        return time_text(self._wall_times_ms[at]) if at < len(self._revisions) else ""
+
+def _stored_changes(
+    replay: ArchiveReplay, first: Revision, wanted: KeyRange, time: str
+) -> Iterator[Change]:
+    with replay.backend.read() as transaction:
+        for key, record in transaction.table(Table.REV).scan(pack_key(first, 0), None):
+            revision, _ = unpack_key(key)
+            event = event_of(revision, record)
+            if event.kv.key in wanted:
+                yield Change(revision, time, event)

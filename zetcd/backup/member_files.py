@@ -2,7 +2,6 @@
 
 from __future__ import annotations
 
-import tempfile
 from collections.abc import Iterator
 from contextlib import closing, contextmanager
 from pathlib import Path
@@ -17,6 +16,7 @@ from zetcd.core.apply.tables import load_encryption_keys
 from zetcd.core.checkpoint.checkpoint_format import CheckpointName
 from zetcd.errors import CorruptCheckpoint, NotCapable
 from zetcd.messages.raft import SnapshotMetadata
+from zetcd.offline.scratch import scratch_directory
 from zetcd.runtime.files.checkpoints import TABLES_NAME, CheckpointFiles
 from zetcd.runtime.lmdb.backend import LmdbBackend
 from zetcd.runtime.lmdb.checkpoint import describe_tables
@@ -38,9 +38,9 @@ def restored_checkpoint(
         MissingEncryptionKey: the checkpoint's encryption key is unavailable.
         OSError: the member has removed the file, or there is not enough disk space.
     """
-    with tempfile.TemporaryDirectory(prefix="zetcd-checkpoint-", dir=scratch) as directory:
-        files.restore(name, directory, keys)
-        with closing(_open(Path(directory, TABLES_NAME), keys, has_values=True)) as backend:
+    with scratch_directory("checkpoint", scratch) as directory:
+        files.restore(name, str(directory), keys)
+        with closing(_open(directory / TABLES_NAME, keys, has_values=True)) as backend:
             yield backend
 
 

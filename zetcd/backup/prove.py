@@ -9,10 +9,10 @@ password.
 from __future__ import annotations
 
 import os
-import tempfile
 import time
 from collections.abc import Callable, Iterator
 from contextlib import closing, contextmanager, suppress
+from itertools import chain
 from pathlib import Path
 from typing import Final, NamedTuple
 
@@ -36,6 +36,7 @@ from zetcd.errors import (
 )
 from zetcd.messages.cluster import HashKVResponse
 from zetcd.offline.check.replay import hash_of
+from zetcd.offline.scratch import scratch_directory
 from zetcd.runtime.files.checkpoints import CheckpointFiles
 from zetcd.telemetry.metrics import DEFINITIONS
 
@@ -175,15 +176,15 @@ def prove_with_checkpoint(
             return _compare(replay, revision, theirs)
 
     with proof_recorder(archive) as record:
-        leading = [e for e in restore_chains(archive.contents()) if e.first <= name.index <= e.last]
-        if not leading:
+        leading = (e for e in restore_chains(archive.contents()) if e.first <= name.index <= e.last)
+        if (nearest := next(leading, None)) is None:
             raise NotArchived(f"entry {name.index} cannot be restored: a segment is missing")
-        earlier = next((each for each in leading if each.first < name.index), leading[0])
-        if earlier != leading[0]:
+        earlier = next((e for e in chain([nearest], leading) if e.first < name.index), nearest)
+        if earlier != nearest:
             # The earlier base backup may require a key that has been retired.
             with suppress(ArchiveMismatch, MissingEncryptionKey):
                 return record(compared(RestorePoint(earlier, name.index)))
-        return record(compared(RestorePoint(leading[0], name.index)))
+        return record(compared(RestorePoint(nearest, name.index)))
 
 
 @contextmanager
@@ -221,8 +222,8 @@ def _trial_restore(
     archive: StoredArchive, point: RestorePoint, scratch: Path | None, progress: Progress
 ) -> Iterator[ArchiveReplay]:
     with (
-        tempfile.TemporaryDirectory(prefix="zetcd-prove-", dir=scratch) as name,
-        closing(replay_to_point(archive, point, Path(name), progress)) as replay,
+        scratch_directory("prove", scratch) as directory,
+        closing(replay_to_point(archive, point, directory, progress)) as replay,
     ):
         yield replay
 

@@ -1,7 +1,7 @@
 """Rebuilds the store as of an earlier point by replaying log entries on top of a base backup.
 
 The replay uses the apply actor's state machine, so lease expirations and compactions happen exactly as recorded in the
-log.
+log. Compacted history is removed after each step, so the store grows no larger than the member's did.
 """
 
 from __future__ import annotations
@@ -162,6 +162,15 @@ class ArchiveReplay:
             InvariantViolation: the entries are inconsistent.
             MissingEncryptionKey: an entry is encrypted with a key that is unavailable.
         """
+        return all(self.steps(groups, last, progress))
+
+    def steps(
+        self, groups: Iterable[Sequence[LogEntry]], last: Index, progress: Progress
+    ) -> Iterator[bool]:
+        """Work like `advance`, but pause after each step, while the store still holds all of that step's changes.
+
+        Each step yields True, except for a final step that stops at the target revision.
+        """
         for group in groups:
             # Skip entries that are already in the base backup, because decrypting them may require a retired key.
             known = max(0, self.state.consistent_index + 1 - group[0].index)
@@ -170,9 +179,11 @@ class ArchiveReplay:
                 entries = decrypt_entries(wanted[start : start + _ENTRIES_PER_STEP], self._keys)
                 if not self._try_apply(entries):
                     self._apply_to_revision(entries)
-                    return False
+                    yield False
+                    return
+                yield True
+                self.finish_compaction()
                 progress(self.state.consistent_index)
-        return True
 
     def _try_apply(self, entries: Sequence[LogEntry]) -> bool:
         """Apply entries in one transaction. If they exceed the target revision, roll back and return False."""

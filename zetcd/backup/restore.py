@@ -2,10 +2,13 @@
 
 from __future__ import annotations
 
+import errno
+import os
 import shutil
 from collections.abc import Iterator
 from contextlib import contextmanager, suppress
 from pathlib import Path
+from typing import Final
 
 from zetcd.backup.points import RestorePoint
 from zetcd.backup.replay import ArchiveReplay, Progress, disk_keys
@@ -16,9 +19,11 @@ from zetcd.core.apply import Identity
 from zetcd.core.archive.cover import RestoreChain, restore_chains
 from zetcd.errors import ArchiveMismatch, CorruptArchive, MissingEncryptionKey, NotArchived
 from zetcd.offline.restore import initial_members_of, make_member
-from zetcd.runtime.files.disk_errors import no_space_error
+from zetcd.offline.scratch import advise_on_full_disk
 from zetcd.runtime.files.durable import OSFileSystem
 from zetcd.runtime.lmdb.backend import LmdbBackend
+
+_ADVICE: Final = "make room for twice the size of the store, then run the command again"
 
 
 def repeated_bump(revision: Revision, bump: int, above: Revision) -> int:
@@ -55,7 +60,9 @@ def restore(
 
     def fill(tables: Path) -> LmdbBackend:
         nonlocal reached
-        replay = replay_to_point(archive, point, tables, progress)
+        with advise_on_full_disk(tables, _ADVICE):
+            _require_space_for_member(archive, point, tables)
+            replay = replay_to_point(archive, point, tables, progress)
         try:
             reached = replay.state.current_revision
             identity = Identity(config.cluster_id(), config.member_id())
@@ -171,8 +178,16 @@ def _check_end(replay: ArchiveReplay, point: RestorePoint, *, is_whole: bool) ->
         )
 
 
-def _require_disk_space(directory: Path, store_bytes: int) -> None:
+def _require_space_for_member(archive: StoredArchive, point: RestorePoint, directory: Path) -> None:
     """Raise an error if there is not enough disk space for the store and its checkpoint."""
-    capacity, needed = OSFileSystem().free_bytes(str(directory)), 2 * store_bytes
-    if capacity < needed:
-        raise no_space_error(str(directory), needed, capacity)
+    # `begin_restore` handles a base backup that is unusable.
+    with suppress(CorruptArchive, ArchiveMismatch):
+        if point.route.base is not None:
+            _require_disk_space(directory, 2 * archive.info(point.route.base).store_bytes)
+
+
+def _require_disk_space(directory: Path, needed: int) -> None:
+    free = OSFileSystem().free_bytes(str(directory))
+    if free < needed:
+        reason = f"{os.strerror(errno.ENOSPC)}: at least {needed} bytes are required, but only {free} are free"
+        raise OSError(errno.ENOSPC, reason, str(directory))

@@ -2,9 +2,8 @@
 
 from __future__ import annotations
 
-import tempfile
 from collections.abc import Sequence
-from contextlib import closing
+from contextlib import closing, suppress
 from itertools import dropwhile, pairwise
 from pathlib import Path
 from typing import NamedTuple
@@ -18,6 +17,7 @@ from zetcd.core.archive.manifests import manifest_name
 from zetcd.core.archive.segment import SegmentDescription
 from zetcd.errors import CorruptArchive, InvariantViolation, NotArchived
 from zetcd.messages.raft import LogEntry
+from zetcd.offline.scratch import scratch_directory
 
 
 class VerifiedRange(NamedTuple):
@@ -40,19 +40,12 @@ def verify(
         NotArchived: there is nothing to restore.
         OSError: the archive is unreachable, or there is not enough disk space.
     """
+    _read_unreplayed(archive, progress)
+    # Reading a week of base backups can take hours, during which the archivers prune the oldest files.
     contents = archive.contents()
     wanted = _covering_chains(contents)
     if not wanted:
         raise NotArchived("the archive does not contain any restorable data yet")
-    started = [route.base for route in wanted]
-    for base in contents.bases:
-        if base not in started:
-            for _ in archive.base_slices(base):
-                progress(0)
-    read = {name for route in wanted for name in route.segments}
-    for name in contents.segments:
-        if name not in read:
-            archive.segment(name)
     proved = tuple(_verify_route(archive, route, scratch, progress) for route in wanted)
     archive.records.history()
     archive.records.manifests(contents.bases)
@@ -74,6 +67,22 @@ def verify(
             f"restorable point before the gap is revision {last.revision}: use --to-revision {last.revision}"
         )
     return proved
+
+
+def _read_unreplayed(archive: StoredArchive, progress: Progress) -> None:
+    """Read the files that the replay will not read. Skip those that are pruned or merged in the meantime."""
+    contents = archive.contents()
+    replayed = {name for each in _covering_chains(contents) for name in (each.base, *each.segments)}
+    for base in contents.bases:
+        if base not in replayed:
+            with suppress(FileNotFoundError):
+                for _ in archive.base_slices(base):
+                    progress(0)
+    for name in contents.segments if replayed else ():
+        if name not in replayed:
+            with suppress(FileNotFoundError):
+                archive.segment(name)
+            progress(name.last)
 
 
 def gaps_between(proved: Sequence[VerifiedRange]) -> list[tuple[Index, Index]]:
@@ -100,8 +109,8 @@ def _covering_chains(contents: Contents) -> list[RestoreChain]:
 def _verify_route(
     archive: StoredArchive, route: RestoreChain, scratch: Path | None, progress: Progress
 ) -> VerifiedRange:
-    with tempfile.TemporaryDirectory(prefix="zetcd-verify-", dir=scratch) as name:
-        replay = open_initial_store(archive, route, Path(name), None, progress)
+    with scratch_directory("verify", scratch) as directory:
+        replay = open_initial_store(archive, route, directory, None, progress)
         with closing(replay), annotate_last_good(replay):
             compared = 0
             for segment in archive.segments(route):

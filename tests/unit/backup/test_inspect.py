@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+from contextlib import closing
 from pathlib import Path
 
 import pytest
@@ -11,6 +12,10 @@ from tests.unit.backup.history import History
 from zetcd.backup.inspect import Change, KeyRange, changes, keys_at
 from zetcd.backup.points import RestoreTarget, find
 from zetcd.backup.repository import StoredArchive
+from zetcd.core.mvcc.backend import Table
+from zetcd.core.mvcc.record import event_of
+from zetcd.core.mvcc.revision import unpack_key
+from zetcd.errors import NotArchived
 from zetcd.messages.kv import CompactionRequest, DeleteRangeRequest, PutRequest
 
 ALL = KeyRange(b"\0", b"\0")
@@ -100,3 +105,41 @@ def test_more_keys_than_are_read_at_once(tmp_path: Path) -> None:
     with keys_at(made, find(made, RestoreTarget()), KeyRange(b"p/", b"p0"), ignored) as (_, found):
         assert [each.key for each in found] == keys
     history.close()
+
+
+def test_changes_are_those_of_a_store_that_never_removed_any(tmp_path: Path) -> None:
+    made = archive_of(tmp_path / "archive")
+    with closing(History(tmp_path / "member")) as history:
+        # The last segment takes more than one step to replay.
+        for second, compactions in enumerate((1, 3, 3, 60), 1):
+            for _ in range(compactions):
+                history.add_entries(9)
+                history.execute(CompactionRequest(history.revision))
+            archive(history, made, second)
+        with history.backend.read() as tables:
+            rows = tables.table(Table.REV).scan(b"", None)
+            events = [event_of(unpack_key(key)[0], record) for key, record in rows]
+    for first, last in ((1, history.revision), (30, 70), (100, history.revision - 9)):
+        found = changes(made, RestoreTarget(first), RestoreTarget(last), ALL, ignored)
+        expected = [each for each in events if first <= each.kv.mod_revision <= last]
+        assert [each.event for each in found] == expected
+
+
+@pytest.mark.parametrize("is_complete", [True, False])
+def test_a_time_before_the_first_base_backup_needs_every_change(
+    tmp_path: Path, *, is_complete: bool
+) -> None:
+    made = archive_of(tmp_path / "archive")
+    with closing(History(tmp_path / "member")) as history:
+        history.execute(DeleteRangeRequest(b"a") if is_complete else PutRequest(b"a"))
+        archive(history, made, 10)
+        history.checkpoint()
+        made.put_base(history.checkpoints, *history.checkpoints.names())
+        history.execute(PutRequest(b"b"))
+        archive(history, made, 20)
+    made.remove(made.contents().segments[0])
+    if is_complete:
+        assert told(made, RestoreTarget(wall_ms=SECOND), RestoreTarget()) == ["2+b@20"]
+    else:
+        with pytest.raises(NotArchived):
+            told(made, RestoreTarget(wall_ms=SECOND), RestoreTarget())

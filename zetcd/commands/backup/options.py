@@ -403,7 +403,8 @@ def report_point(target: RestoreTarget, point: RestorePoint, revision: Revision)
     print_note(point.note)
 
 
-def _logged_progress() -> Callable[[Index], None]:
+def logged_progress() -> Callable[[Index], None]:
+    """Return a callback that shows replay progress as periodic messages."""
     due = time.monotonic() + _PROGRESS_SECONDS
 
     def report(index: Index) -> None:
@@ -419,7 +420,7 @@ def _logged_progress() -> Callable[[Index], None]:
 def show_progress() -> Iterator[Callable[[Index], None]]:
     """Show replay progress as a live status line on a terminal, or as periodic messages otherwise."""
     if not sys.stderr.isatty():
-        yield _logged_progress()
+        yield logged_progress()
         return
     from rich.console import Console  # noqa: PLC0415
 

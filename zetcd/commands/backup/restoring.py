@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 from collections.abc import Iterable, Iterator
-from contextlib import ExitStack, contextmanager
+from contextlib import ExitStack, closing, contextmanager
 from dataclasses import replace
 from pathlib import Path
 from typing import TYPE_CHECKING, Final
@@ -11,13 +11,16 @@ from typing import TYPE_CHECKING, Final
 import click
 
 from zetcd.commands.backup.options import (
+    DIRECTORY,
     PREFIX,
     REVISION,
+    SCRATCH,
     TO_MARK,
     TO_REVISION,
     TO_TIME,
     ArchiveSource,
     ConnectedCommand,
+    logged_progress,
     print_note,
     report_point,
     running_cluster,
@@ -56,21 +59,33 @@ _Points = dict[str, int | str | None]
 @TO_TIME
 @TO_MARK
 @json_option("Print each change as JSON, including the value.")
+@SCRATCH
 @with_archive_options
 def log_command(
-    source: ArchiveSource, wanted: str, *, prefix: bool, is_json: bool, **points: int | str | None
+    source: ArchiveSource,
+    wanted: str,
+    *,
+    prefix: bool,
+    is_json: bool,
+    scratch: Path | None,
+    **points: int | str | None,
 ) -> None:
     """Show the archived change history of KEY. If KEY is omitted, show changes to all keys.
 
     Timestamps indicate when the archiver detected each change, which is usually within a second of the write.
+    Without --from-time or --from-revision, the command replays the entire archive.
     """
     from zetcd.backup.inspect import changes  # noqa: PLC0415
     from zetcd.common.go_text import quote  # noqa: PLC0415
 
     archive, keys = source.archive(), selected_keys(wanted, is_prefix=prefix)
     since, until = (target_of(end, points, archive) for end in ("from", "to"))
-    with show_progress() as progress:
-        for each in changes(archive, since, until, keys, progress, note=print_note):
+    # Changes are printed during the replay, so a live status line would garble them.
+    found = changes(
+        archive, since, until, keys, logged_progress(), note=print_note, scratch=scratch
+    )
+    with closing(found):
+        for each in found:
             if is_json:
                 click.echo(_json(each.event.kv, time=each.time, is_delete=each.is_delete))
             else:
@@ -92,6 +107,7 @@ def log_command(
     is_flag=True,
     help="Print a transaction that you can pipe to zetcdctl txn to restore the keys.",
 )
+@SCRATCH
 @with_archive_options
 def get_command(
     source: ArchiveSource,
@@ -100,10 +116,11 @@ def get_command(
     prefix: bool,
     is_json: bool,
     is_txn: bool,
+    scratch: Path | None,
     **points: int | str | None,
 ) -> None:
     """Show the value of KEY at a given revision or time. If KEY is omitted, show all keys."""
-    with _keys_at(source, points, selected_keys(wanted, is_prefix=prefix)) as found:
+    with _keys_at(source, points, selected_keys(wanted, is_prefix=prefix), scratch) as found:
         if is_txn:
             _print_txn(found)
             return
@@ -113,7 +130,7 @@ def get_command(
 
 @contextmanager
 def _keys_at(
-    source: ArchiveSource, points: _Points, keys: KeyRange
+    source: ArchiveSource, points: _Points, keys: KeyRange, scratch: Path | None
 ) -> Iterator[Iterator[KeyValue]]:
     from zetcd.backup.inspect import keys_at  # noqa: PLC0415
     from zetcd.backup.points import find  # noqa: PLC0415
@@ -123,7 +140,7 @@ def _keys_at(
     point = find(archive, target)
     with ExitStack() as opened:
         with show_progress() as progress:
-            revision, found = opened.enter_context(keys_at(archive, point, keys, progress))
+            revision, found = opened.enter_context(keys_at(archive, point, keys, progress, scratch))
         report_point(target, point, revision)
         yield found
 
@@ -184,6 +201,7 @@ def _json(kv: KeyValue, **more: object) -> str:
     is_flag=True,
     help="Write the keys to the cluster. Without this flag, the command only counts them.",
 )
+@SCRATCH
 @with_archive_options
 def revert_command(  # noqa: PLR0913 - one for each option
     source: ArchiveSource,
@@ -194,6 +212,7 @@ def revert_command(  # noqa: PLR0913 - one for each option
     overwrite: bool,
     leased_keys: str,
     yes: bool,
+    scratch: Path | None,
     **points: int | str | None,
 ) -> None:
     """Restore KEY from the archive into the running cluster.
@@ -218,7 +237,10 @@ def revert_command(  # noqa: PLR0913 - one for each option
     with running_cluster() as client:
         client.status()
         with _keys_at(
-            source.archive_for_client(client), points, selected_keys(wanted, is_prefix=prefix)
+            source.archive_for_client(client),
+            points,
+            selected_keys(wanted, is_prefix=prefix),
+            scratch,
         ) as old:
             options = RevertOptions(overwrite, leased_keys, writes=yes)
             done = revert(client, old, options, lambda key, how: click.echo(f"{quote(key)} {how}"))
@@ -249,8 +271,15 @@ def _print_reverted(done: RevertResult, *, is_written: bool) -> None:
 @TO_REVISION
 @TO_TIME
 @TO_MARK
+@click.option(
+    "--scratch",
+    type=DIRECTORY,
+    help="Directory in which to create the temporary store. Default: the directory of FILE.",
+)
 @with_archive_options
-def export_command(source: ArchiveSource, file: Path, **points: int | str | None) -> None:
+def export_command(
+    source: ArchiveSource, file: Path, scratch: Path | None, **points: int | str | None
+) -> None:
     """Export a snapshot from the archive to FILE.
 
     The snapshot can be restored with either zetcdutl or etcdutl.
@@ -265,7 +294,7 @@ def export_command(source: ArchiveSource, file: Path, **points: int | str | None
     target = target_of("to", points, archive)
     point = find(archive, target)
     with show_progress() as progress:
-        revision, size = export(archive, point, file, progress)
+        revision, size = export(archive, point, file, progress, scratch)
     report_point(target, point, revision)
     if source.identity or disk_keys(archive.keys.disk_key_file) is not None:
         print_note(EXPORT_NOTE)

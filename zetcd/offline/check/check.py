@@ -4,7 +4,6 @@ from __future__ import annotations
 
 import shutil
 import struct
-import tempfile
 from contextlib import ExitStack
 from dataclasses import dataclass, field
 from pathlib import Path
@@ -49,6 +48,7 @@ from zetcd.offline.check.report import (
     verdict_of,
 )
 from zetcd.offline.check.store import open_store, scrub_in_child
+from zetcd.offline.scratch import scratch_directory
 from zetcd.runtime.files.durable import OSFileSystem
 from zetcd.runtime.files.stamps import MemberDirectories, is_overwritten
 from zetcd.runtime.lmdb import trust as lmdb_trust
@@ -82,10 +82,8 @@ def check_member(paths: MemberPaths, options: CheckOptions | None = None) -> Che
         raise DataDirMismatch(f"no write-ahead log found in {paths.wal_dir}")
     with ExitStack() as stack:
         stack.enter_context(lock_directories(paths))
-        scratch = stack.enter_context(
-            tempfile.TemporaryDirectory(prefix="zetcd-check-", dir=options.scratch)
-        )
-        return _Check(paths, options, Path(scratch), stack).run()
+        scratch = stack.enter_context(scratch_directory("check", options.scratch))
+        return _Check(paths, options, scratch, stack).run()
 
 
 @dataclass(slots=True)

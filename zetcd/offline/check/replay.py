@@ -43,7 +43,7 @@ class Replay:
         return self._applier.state
 
     def advance(self, index: Index) -> None:
-        """Apply log entries up to ``index``, then complete any pending compaction.
+        """Apply log entries up to ``index``, removing compacted history along the way.
 
         Raises:
             InvariantViolation: the entries are inconsistent.
@@ -55,8 +55,8 @@ class Replay:
             return
         for entries in self._log.entries(start + 1, index + 1):
             self._applier.apply_entries(decrypt_entries(entries, self._keys), now=0.0)
+            finish_compaction(self._applier)
             self._progress("replayed entries", entries[-1].index - start, index - start)
-        finish_compaction(self._applier)
 
     def compact_to(self, revision: Revision) -> None:
         """Compact the key history to match another store that has already been compacted."""
