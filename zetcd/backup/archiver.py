@@ -352,7 +352,7 @@ class Archiver:
             wall_ms, self.committed, seen.applied, has_leader=seen.has_leader and is_in_term
         )
         self._write_due(now, is_last=is_last)
-        if reason := self.bases.due(now, wall_ms, seen):
+        if reason := self.bases.due(now, wall_ms, seen, waits=self._waits_for_bases):
             self._write_due(now, is_last=True)
             self.bases.request_checkpoint(reason, self.index, now, seen)
         self.bases.step(now, self.index, seen, waits=self._waits_for_bases)

@@ -211,9 +211,9 @@ class StoredArchive:
 
     # --- reading -----------------------------------------------------------------------------------
 
-    def sizes(self) -> dict[str, int]:
-        """Return the size of each object, keyed by its name relative to the cluster's folder."""
-        listed = self._store.list_objects(self._folder)
+    def sizes(self, prefix: str = "") -> dict[str, int]:
+        """Return the size of each object under ``prefix``, keyed by its name relative to the cluster's folder."""
+        listed = self._store.list_objects(self._folder + prefix)
         return {each.name.removeprefix(self._folder): each.size for each in listed}
 
     def contents(self) -> Contents:

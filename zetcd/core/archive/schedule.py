@@ -17,6 +17,13 @@ _SEGMENTS_BYTES_MIN: Final = 16 * 1024 * 1024
 #: Limit on the number of segments that a restore reads. Opening a segment takes as long as replaying a few hundred
 #: entries.
 _SEGMENTS_MAX: Final = 10_000
+#: Archivers spread their routine uploads over the time that an upload would take at this rate. Real uploads are many
+#: times faster, so the first one usually finishes before the second would begin.
+_SPREAD_BYTES_PER_SECOND: Final = 1024 * 1024
+_SPREAD_SECONDS_MIN: Final = 30.0
+_SPREAD_SECONDS_MAX: Final = 600.0
+#: The longest wait before uploading a requested checkpoint, for which a restore or an administrator may be waiting.
+URGENT_SPREAD_SECONDS: Final = 2.0
 
 
 class PendingEntries(NamedTuple):
@@ -57,3 +64,16 @@ def is_base_due(since: SinceBase) -> bool:
     if since.last - since.base_index >= _ENTRIES_MAX or since.segments >= _SEGMENTS_MAX:
         return True
     return since.segments_bytes >= max(_SEGMENTS_BYTES_MIN, since.base_bytes // _SEGMENTS_SHARE)
+
+
+def spread_seconds(base_bytes: int, interval_seconds: float) -> float:
+    """Return the longest time that an archiver waits for another one to write a routine base backup.
+
+    Args:
+        base_bytes: the size of the newest base backup. The first one, for which this is 0, is not delayed.
+        interval_seconds: the interval between scheduled base backups, or 0 if there is no schedule.
+    """
+    if not base_bytes:
+        return 0.0
+    seconds = max(_SPREAD_SECONDS_MIN, base_bytes / _SPREAD_BYTES_PER_SECOND)
+    return min(seconds, _SPREAD_SECONDS_MAX, interval_seconds / 2 or seconds)

@@ -10,6 +10,7 @@ from zetcd.core.archive.schedule import (
     SinceBase,
     is_base_due,
     is_segment_due,
+    spread_seconds,
 )
 
 MIB = 1024 * 1024
@@ -44,3 +45,8 @@ def test_a_segment_is_due_after_a_time_or_when_there_is_much(
 )
 def test_a_base_is_due_when_a_restore_would_take_long(since: SinceBase, is_due: bool) -> None:
     assert is_base_due(since) is is_due
+
+
+def test_the_wait_for_other_archivers_grows_with_the_upload_within_bounds() -> None:
+    assert [spread_seconds(mib << 20, 0) for mib in (0, 1, 100, 8000)] == [0, 30, 100, 600]
+    assert [spread_seconds(100 << 20, interval) for interval in (10, 86_400)] == [5, 100]
