@@ -89,6 +89,7 @@ def watch_options(config: Config) -> WatchOptions:
         catch_up_retry_interval=watch.sync_interval,
         victim_retry_interval=watch.victim_retry_interval,
         victim_bytes_max=watch.queue_bytes_max,
+        collected_bytes_max=watch.queue_bytes_max,
         queue_bytes_max=watch.queue_bytes_max,
         credit_messages_max=watch.credit_messages_max,
         credit_bytes_max=watch.credit_bytes_max,

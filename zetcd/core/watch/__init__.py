@@ -12,7 +12,8 @@ How it works
         victim     its stream could not take a batch just now (no credit, or a gateway that takes
                    nothing); keeps that batch for up to a second to avoid a store read after a brief stall
         unsynced   keeps a position only; once its stream can be sent events, it reads the store by
-                   revision, in rounds of at most 512 watchers and 1000 revisions
+                   revision, in rounds of at most 512 watchers and 1000 revisions; the events of several
+                   rounds share a response (`collection`)
 
                    batch, stream can take it
                    +-----+
@@ -32,7 +33,8 @@ How it works
     Shared events. Watchers on the same range share a `Span`, so a single lookup finds all of them (`watcher_group`). If
     they also use the same options, they share the encoded events (`response`), because their responses differ only in
     the sequence number and watch id. Those two fields sit between a common head and tail. Batches that arrive in the
-    same event loop iteration are merged, so watchers receive fewer but larger responses under load.
+    same event loop iteration are merged, so the hub sends fewer but larger responses under load. The etcd API gateway
+    splits them by revision again.
 
     Missing batches. Revisions are consecutive, so a gap between two batches means either that batches were lost when
     the apply actor restarted, or that a snapshot was installed. Any synced watchers that may have missed events become

@@ -11,6 +11,7 @@ from itertools import islice
 from typing import TYPE_CHECKING
 
 from zetcd.common.scalars import Revision
+from zetcd.core.watch.collection import collect
 from zetcd.core.watch.dispatch import SpanComposer, matches, revision_bytes
 from zetcd.core.watch.request import cancel_compacted
 from zetcd.core.watch.response import Composer
@@ -105,7 +106,7 @@ class _Window:
 
 
 def _serve(hub: Hub, chosen: list[Watcher], first: Revision) -> None:
-    """Read one window of revisions, and send each chosen watcher its matching events."""
+    """Read one window of revisions, and collect each chosen watcher's matching events."""
     revisions, reached = _read(hub, first)
     if reached < first:
         for watcher in chosen:
@@ -114,7 +115,7 @@ def _serve(hub: Hub, chosen: list[Watcher], first: Revision) -> None:
         return
     group = WatcherGroup()
     for watcher in chosen:
-        if watcher.next_revision <= reached:
+        if watcher.next_revision <= reached and watcher.is_in_stream:
             group.add(watcher)
     hits, count = matches(group, revisions)
     if count < len(revisions):
@@ -129,6 +130,7 @@ def _serve(hub: Hub, chosen: list[Watcher], first: Revision) -> None:
         fragment_bytes=hub.options.fragment_bytes,
         free_bytes=hub.options.response_bytes_max,
     )
+    composer.keeps_events = True
     #: The revision at which to resume each watcher that did not receive all of its events.
     stopped: dict[Watcher, Revision] = {}
     #: Watchers whose next revision is too large to send in one round.
@@ -138,10 +140,8 @@ def _serve(hub: Hub, chosen: list[Watcher], first: Revision) -> None:
         for watcher in span.watchers:
             had_all_room = composer.is_unused
             chunks = span_composer.chunks(watcher)
-            sent = hub.deliver(watcher, chunks)
-            if sent < len(chunks):
-                resume = chunks[sent - 1].revision + 1 if sent else watcher.next_revision
-                stopped[watcher] = resume
+            if not collect(hub, watcher, chunks):
+                stopped[watcher] = watcher.next_revision
             elif span_composer.stopped_at:
                 stopped[watcher] = span_composer.stopped_at
                 if had_all_room and not chunks:
@@ -149,7 +149,7 @@ def _serve(hub: Hub, chosen: list[Watcher], first: Revision) -> None:
     for watcher in group:
         watcher.next_revision = stopped.get(watcher, reached + 1)
     for watcher in large:
-        if watcher.is_in_stream and watcher.next_revision <= hub.revision:
+        if watcher.is_in_stream and hub.must_catch_up(watcher):
             hub.large.begin(watcher)
 
 

@@ -2,7 +2,7 @@
 
 The processing steps are plain functions that operate on the `Hub`, each in its own module: `request` (handles client
 requests), `dispatch` (sends new batches to synced watchers), `catch_up` (sends past revisions to unsynced watchers),
-`large_revision` and `progress`.
+`collection`, `large_revision` and `progress`.
 
 The hub must never block, read the clock, or hold a store snapshot across event loop iterations.
 """
@@ -14,7 +14,7 @@ from dataclasses import dataclass
 from typing import Protocol
 
 from zetcd.common.scalars import Revision, Term
-from zetcd.core.watch import catch_up, dispatch, progress, request
+from zetcd.core.watch import catch_up, collection, dispatch, progress, request
 from zetcd.core.watch.large_revision import LargeRevisions
 from zetcd.core.watch.past_revisions import PastRevisions
 from zetcd.core.watch.response import Chunk
@@ -65,6 +65,8 @@ class WatchOptions:
     #: Maximum total size of the batches buffered for blocked watchers. Watchers whose batches do not fit must catch up
     #: from the store.
     victim_bytes_max: int = 64 * _MIB
+    #: Maximum memory for the events that all unsynced watchers have collected. Beyond it, responses are sent early.
+    collected_bytes_max: int = 64 * _MIB
     #: Maximum total size of the queued batches. If the queue overflows, synced watchers catch up from the store
     #: instead.
     queue_bytes_max: int = 64 * _MIB
@@ -138,6 +140,7 @@ class Hub:
         #: from `Watcher.pending_since`.
         self.victims: deque[tuple[float, Watcher]] = deque()
         self.victim_bytes = 0
+        self.collected_bytes = 0
         #: A heap of (due time, serial number, watcher) tuples.
         self.progress_timers: list[tuple[float, int, Watcher]] = []
         self.timer_serial = 0
@@ -256,11 +259,18 @@ class Hub:
 
     def assign_group(self, watcher: Watcher) -> None:
         """Add an ungrouped watcher to the synced or unsynced group, depending on whether it is up to date."""
-        if watcher.next_revision > self.revision:
+        held = watcher.collection
+        if held is not None and watcher.next_revision > held.last_revision:
+            collection.flush(self, watcher)
+        if self.must_catch_up(watcher):
+            self.make_unsynced(watcher)
+        else:
             watcher.state = WatcherState.SYNCED
             self.synced.add(watcher)
-        else:
-            self.make_unsynced(watcher)
+
+    def must_catch_up(self, watcher: Watcher) -> bool:
+        """Return whether a watcher that is not synced has to read its next revision from the store."""
+        return watcher.next_revision <= self.revision or watcher.collection is not None
 
     def make_unsynced(self, watcher: Watcher) -> None:
         """Add an ungrouped watcher to the unsynced group so that it catches up from the store."""
@@ -297,7 +307,8 @@ class Hub:
         watcher.pending, watcher.pending_bytes = (), 0
 
     def remove(self, watcher: Watcher) -> None:
-        """Remove a watcher from its group and its stream."""
+        """Remove a watcher from its group and its stream, after sending the events that it has collected."""
+        collection.flush(self, watcher)
         transfer = watcher.stream.transfer
         if transfer is not None and transfer.watcher is watcher:
             self.large.end(self, transfer)
@@ -373,6 +384,8 @@ class Hub:
         assert all(watcher in self.synced for watcher in synced)
         assert self.victim_bytes == sum(watcher.pending_bytes for watcher in watchers)
         assert self.victim_bytes <= self.options.victim_bytes_max
+        held = [it.collection.memory for it in watchers if it.collection is not None]
+        assert self.collected_bytes == sum(held) <= self.options.collected_bytes_max
         for stream in streams:
             self._check_stream(stream)
 
@@ -382,7 +395,8 @@ class Hub:
         victims = [watcher for watcher in watchers if watcher.state is WatcherState.VICTIM]
         assert set(unsynced) == set(stream.unsynced)
         assert set(victims) == set(stream.victims)
-        assert all(watcher.next_revision <= self.revision for watcher in unsynced)
+        assert all(self.must_catch_up(it) or stream.transfer is not None for it in unsynced)
+        assert all(it.collection is None or it in stream.unsynced for it in watchers)
         assert all(bool(watcher.pending) == (watcher in stream.victims) for watcher in watchers)
         if not (stream.responses or unsynced or victims):
             return

@@ -15,6 +15,7 @@ from __future__ import annotations
 from typing import TYPE_CHECKING, Final
 
 from zetcd.common.scalars import Revision
+from zetcd.core.watch.collection import flush
 from zetcd.core.watch.past_revisions import PastRevisions
 from zetcd.core.watch.request import cancel_compacted
 from zetcd.core.watch.response import EVENT_OVERHEAD_BYTES, PreparedEvent, event_bytes, single_chunk
@@ -205,6 +206,11 @@ class LargeRevisions:
             event = events[offset]
             if not (key_range.contains(event.event.kv.key) and event.is_wanted(variant)):
                 continue
+            if watcher.collection is not None:
+                # The earlier events go first. They may use up the credit, so this step ends here.
+                is_sent = flush(hub, watcher)
+                assert is_sent, "a transfer takes a step only while its stream has credit"
+                break
             self._shared_bytes -= event.encoded_bytes
             body = event.encoded(variant, hub.history)
             self._shared_bytes += event.encoded_bytes

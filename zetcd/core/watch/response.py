@@ -114,7 +114,7 @@ class Chunk:
     Invariant: all events from the same revision are in the same chunk.
     """
 
-    __slots__ = ("head", "revision", "size", "tails")
+    __slots__ = ("events", "head", "revision", "revisions_count", "size", "tails")
 
     def __init__(self, head: bytes, tails: tuple[bytes, ...], revision: Revision) -> None:
         """Create a chunk from its shared parts. ``revision`` is the revision reported in the response header."""
@@ -124,6 +124,9 @@ class Chunk:
         self.revision = revision
         #: Approximate total size of the response bodies, in bytes.
         self.size = sum(len(tail) for tail in tails) + len(tails) * _OVERHEAD_BYTES
+        #: The separate events and the number of their revisions, if the chunk may be joined with others.
+        self.events: Sequence[bytes] = ()
+        self.revisions_count = 0
 
 
 def single_chunk(header: ResponseHeader, encoded: list[bytes], *, is_last: bool) -> Chunk:
@@ -156,6 +159,8 @@ class Composer:
         self._chunk_bytes_max = chunk_bytes_max
         self._fragment_bytes = fragment_bytes
         self._free_bytes = free_bytes
+        #: Whether chunks keep their separate events, so that they can be joined later.
+        self.keeps_events = False
         #: True until the first event has been encoded.
         self.is_unused = True
         #: The first revision that did not fit during the latest call to `chunks`, or 0 if everything fit.
@@ -168,17 +173,20 @@ class Composer:
         size, revision, complete = 0, 0, self._complete_revision
         #: Number of events in ``encoded`` that precede the current revision.
         earlier = 0
+        revisions_count = 0
         self.stopped_at = 0
         for event in events:
             if not event.is_wanted(variant):
                 continue
             if event.revision != revision:
                 if size >= self._chunk_bytes_max:
-                    chunks.append(self._chunk(encoded, variant, revision))
-                    encoded, size = [], 0
+                    chunks.append(self._chunk(encoded, variant, revision, revisions_count))
+                    encoded, size, revisions_count = [], 0, 0
+                revisions_count += 1
                 earlier, revision = len(encoded), event.revision
             if self._free_bytes <= 0:
                 del encoded[earlier:]
+                revisions_count -= 1
                 self.stopped_at, complete = revision, revision - 1
                 break
             body = event.encoded(variant, self._history)
@@ -187,25 +195,38 @@ class Composer:
             self._free_bytes -= len(body)
             self.is_unused = False
         if encoded:
-            chunks.append(self._chunk(encoded, variant, complete))
+            chunks.append(self._chunk(encoded, variant, complete, revisions_count))
         return tuple(chunks)
 
-    def _chunk(self, encoded: list[bytes], variant: Variant, revision: Revision) -> Chunk:
-        head = _ARRAY + encode(ResponseHeader(revision, self._raft_term))
-        parts = self._fragments(encoded) if variant.is_fragmented else [encoded]
-        tails = [b"".join((_FRAGMENT, array_header(len(part)), *part)) for part in parts[:-1]]
-        tails.append(b"".join((_LAST, array_header(len(parts[-1])), *parts[-1])))
-        return Chunk(head, tuple(tails), revision)
+    def _chunk(
+        self, encoded: list[bytes], variant: Variant, revision: Revision, revisions_count: int
+    ) -> Chunk:
+        header = ResponseHeader(revision, self._raft_term)
+        chunk = chunk_of(header, encoded, variant, self._fragment_bytes)
+        if self.keeps_events:
+            chunk.events, chunk.revisions_count = encoded, revisions_count
+        return chunk
 
-    def _fragments(self, encoded: list[bytes]) -> list[list[bytes]]:
-        """Split events into fragments that fit the size limit. An oversized event gets a fragment of its own."""
-        capacity = self._fragment_bytes - _OVERHEAD_BYTES
-        parts: list[list[bytes]] = [[]]
-        size = 0
-        for body in encoded:
-            if parts[-1] and size + len(body) > capacity:
-                parts.append([])
-                size = 0
-            parts[-1].append(body)
-            size += len(body)
-        return parts
+
+def chunk_of(
+    header: ResponseHeader, encoded: list[bytes], variant: Variant, fragment_bytes: int
+) -> Chunk:
+    """Return the chunk for a complete response, in fragments if ``variant`` asks for them."""
+    parts = _fragments(encoded, fragment_bytes) if variant.is_fragmented else [encoded]
+    tails = [b"".join((_FRAGMENT, array_header(len(part)), *part)) for part in parts[:-1]]
+    tails.append(b"".join((_LAST, array_header(len(parts[-1])), *parts[-1])))
+    return Chunk(_ARRAY + encode(header), tuple(tails), header.revision)
+
+
+def _fragments(encoded: list[bytes], fragment_bytes: int) -> list[list[bytes]]:
+    """Split events into fragments that fit the size limit. An oversized event gets a fragment of its own."""
+    capacity = fragment_bytes - _OVERHEAD_BYTES
+    parts: list[list[bytes]] = [[]]
+    size = 0
+    for body in encoded:
+        if parts[-1] and size + len(body) > capacity:
+            parts.append([])
+            size = 0
+        parts[-1].append(body)
+        size += len(body)
+    return parts

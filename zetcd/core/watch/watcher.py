@@ -13,6 +13,7 @@ from zetcd.common.scalars import Revision, WatchID
 from zetcd.messages.watch import WatchCreateRequest, WatchFilter
 
 if TYPE_CHECKING:
+    from zetcd.core.watch.collection import Collection
     from zetcd.core.watch.response import Chunk
     from zetcd.core.watch.stream import Stream
 
@@ -90,13 +91,14 @@ class Watcher:
     Invariants
         - SYNCED: the watcher has been sent every event up to the hub's revision, and expects events from
           ``next_revision`` onward.
-        - UNSYNCED: the watcher has been sent every event before ``next_revision``, which is no higher than the hub's
-          revision.
+        - UNSYNCED: every event before ``next_revision`` has been sent or is in ``collection``, which is None in all
+          other states. Without a collection, ``next_revision`` is no higher than the hub's revision.
         - VICTIM: the watcher has been sent every event before ``pending_revision``, and ``pending`` contains the
           remaining events before ``next_revision``. ``pending`` is empty in all other states.
     """
 
     __slots__ = (
+        "collection",
         "had_events",
         "key_range",
         "next_revision",
@@ -129,6 +131,7 @@ class Watcher:
         #: The next revision to send to the watcher.
         self.next_revision: Revision = next_revision
         self.state = WatcherState.UNSYNCED
+        self.collection: Collection | None = None
         self.progress_notify = request.progress_notify
         #: Whether the watcher has been sent any events since the last progress tick.
         self.had_events = False

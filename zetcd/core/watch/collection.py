@@ -1,0 +1,92 @@
+"""Collects the events that a watcher finds in several catch-up rounds, so that they share one response.
+
+etcd sends up to 1,000 missed revisions in one response, however many other writes lie between them. Programs therefore
+take the header of that response as the point to resume from.
+
+Only an unsynced watcher has a collection, so no progress notification can overtake one. If the stream cannot take a
+collection that is due, the collection is dropped and the watcher reads its events again later.
+"""
+
+from __future__ import annotations
+
+from typing import TYPE_CHECKING
+
+from zetcd.common.scalars import Revision
+from zetcd.core.watch.response import EVENT_OVERHEAD_BYTES, Chunk, chunk_of
+from zetcd.core.watch.watcher import Watcher
+
+if TYPE_CHECKING:
+    from zetcd.core.watch.hub import Hub
+
+
+class Collection:
+    """The unsent events of one watcher, from ``first_revision`` up to the watcher's position."""
+
+    __slots__ = ("chunks", "first_revision", "last_revision", "memory", "revisions_count", "size")
+
+    def __init__(self, first_revision: Revision, last_revision: Revision) -> None:
+        self.first_revision = first_revision
+        #: The collection is sent once the watcher has passed this revision, so that new writes cannot hold it back.
+        self.last_revision = last_revision
+        self.chunks: list[Chunk] = []
+        self.revisions_count = 0
+        self.size = 0
+        #: The bytes that count toward `WatchOptions.collected_bytes_max`.
+        self.memory = 0
+
+
+def collect(hub: Hub, watcher: Watcher, chunks: tuple[Chunk, ...]) -> bool:
+    """Advance a watcher past ``chunks``, and send each response that fills up. Return False if one was dropped."""
+    revisions_max, bytes_max = hub.options.sync_revisions_max, hub.options.sync_bytes_max
+    for chunk in chunks:
+        held = watcher.collection
+        would_overflow = held is not None and (
+            held.revisions_count + chunk.revisions_count > revisions_max
+            or held.size + chunk.size > bytes_max
+        )
+        if would_overflow and not flush(hub, watcher):
+            return False
+        held = _add(hub, watcher, chunk)
+        is_due = (
+            chunk.revision >= held.last_revision
+            or held.revisions_count >= revisions_max
+            or held.size >= bytes_max
+            or hub.collected_bytes > hub.options.collected_bytes_max
+        )
+        if is_due and not flush(hub, watcher):
+            return False
+    return True
+
+
+def _add(hub: Hub, watcher: Watcher, chunk: Chunk) -> Collection:
+    held = watcher.collection
+    if held is None:
+        held = watcher.collection = Collection(watcher.next_revision, hub.history.current_revision)
+    held.chunks.append(chunk)
+    held.revisions_count += chunk.revisions_count
+    held.size += chunk.size
+    # A chunk holds its events twice: joined, and as separate objects.
+    memory = 2 * chunk.size + EVENT_OVERHEAD_BYTES * len(chunk.events)
+    held.memory += memory
+    hub.collected_bytes += memory
+    watcher.next_revision = chunk.revision + 1
+    return held
+
+
+def flush(hub: Hub, watcher: Watcher) -> bool:
+    """Send a watcher's collection, if it has one. If the stream is blocked, move the watcher back and return False."""
+    held, stream = watcher.collection, watcher.stream
+    if held is None:
+        return True
+    watcher.collection = None
+    hub.collected_bytes -= held.memory
+    if stream.is_mid_revision or not stream.has_credit():
+        watcher.next_revision = held.first_revision
+        return False
+    chunk, revision = held.chunks[0], watcher.next_revision - 1
+    if chunk.revision != revision:
+        events = [event for each in held.chunks for event in each.events]
+        chunk = chunk_of(hub.header(revision), events, watcher.variant, hub.options.fragment_bytes)
+    stream.send(watcher.watch_id, chunk, hub.options.delivery_bytes_max)
+    watcher.had_events = True
+    return True
