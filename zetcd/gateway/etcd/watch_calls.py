@@ -4,9 +4,13 @@ Each call is a separate session with a single stream. Native clients grant flow-
 clients, the gateway grants the credit, provided that the transport keeps accepting responses. A client with many queued
 requests stops receiving flow-control window updates.
 
+The watch actor sends the revisions of a batch in one response, which uses one message of credit. etcd sends a response
+for each revision, and some programs read only its first event, so the gateway splits the batch. As in etcd, events are
+not split if they precede the watcher's creation or if the client has fallen behind.
+
 Invariants
     - If a client stops reading, its outstanding credit is at most `_CREDIT_MESSAGES` and `_CREDIT_BYTES`.
-    - Header revisions never decrease within a call, except in the notifications that precede a planned close. As in
+    - Header revisions never decrease for a watcher, except in the notifications that precede a planned close. As in
       etcd, the response that cancels a watcher due to compaction has no revision.
 """
 
@@ -17,8 +21,9 @@ from typing import Final
 
 from google.protobuf.message import DecodeError
 
-from zetcd.common.scalars import WatchID
-from zetcd.common.varint import varint
+from zetcd.common.scalars import Revision, Term, WatchID
+from zetcd.common.varint import number_field
+from zetcd.core.mvcc.validation import INT64_MAX
 from zetcd.errors import Code, NotSupportedForLearner, ZetcdError
 from zetcd.gateway.etcd.call_transport import CallTransport
 from zetcd.gateway.etcd.key_messages import encoded_events
@@ -28,10 +33,10 @@ from zetcd.gateway.etcd.requests import watch_create_request
 from zetcd.gateway.etcd.responses import ResponseEncoder
 from zetcd.gateway.etcd.statuses import malformed, reason_text, status_of
 from zetcd.gateway.reads.long_lists import LARGE_BYTES, slices_of
-from zetcd.gateway.transport.grpc import GrpcStatus, Head
+from zetcd.gateway.transport.grpc import GrpcStatus, Head, SendResult
 from zetcd.gateway.transport.http import HTTP_TOKENS
 from zetcd.gateway.watches.body import NO_EVENTS, WatchBody
-from zetcd.gateway.watches.position import WHOLE_STREAM
+from zetcd.gateway.watches.position import WHOLE_STREAM, Watcher
 from zetcd.gateway.watches.session import Request, Stream, WatchSession
 from zetcd.gateway.watches.watches import Watches
 from zetcd.messages.client import WATCH_CREDIT_INITIAL
@@ -51,16 +56,34 @@ _CREDIT_BYTES: Final = WATCH_CREDIT_INITIAL[1]
 _GRANT_MESSAGES: Final = _CREDIT_MESSAGES // 4
 _GRANT_BYTES: Final = _CREDIT_BYTES // 4
 #: Maximum size of the encoded event cache. Oversized entries are not cached.
-_CACHE_BYTES_MAX: Final = 4 * 1024 * 1024
+_CACHE_BYTES_MAX: Final = 8 * 1024 * 1024
 _CACHE_ENTRIES_MAX: Final = 1024
+#: The memory overhead of a cached revision, including its header.
+_REVISION_BYTES: Final = 192
+#: A client has fallen behind once its queue has stayed above this size for this many responses (etcd: 128 responses).
+_BEHIND_BYTES: Final = 256 * 1024
+_BEHIND_RESPONSES: Final = 1_024
+#: A standby separates the revisions itself, and has less to do if they share a response.
+_STANDBY_AGENT: Final = "zetcd-standby/"
 
 _EVENT_WORK: Final = 5
 
-_WATCH_ID_TAG: Final = b"\x10"
+_WATCH_ID: Final = 2
 _FRAGMENT: Final = b"\x38\x01"
 
 _decode_events: Final = decoder_of(tuple[Event, ...]).decode
 _NO_EVENTS: Final = b"\x90"
+
+
+class _EncodedRevision:
+    """The protobuf fields of one revision's response, apart from the watch id."""
+
+    __slots__ = ("events", "header", "revision")
+
+    def __init__(self, revision: Revision, header: bytes, events: bytes) -> None:
+        self.revision = revision
+        self.header = header
+        self.events = events
 
 
 class WatchResponses:
@@ -72,27 +95,48 @@ class WatchResponses:
 
     def __init__(self, responses: ResponseEncoder) -> None:
         self._responses = responses
-        self._cache: dict[bytes, bytes] = {}
+        self._cache: dict[bytes, list[_EncodedRevision]] = {}
+        self._cached_term: Term = 0
         self._cached_bytes = 0
         #: Approximate time spent encoding, in microseconds. The code that reads this counter is responsible for
         #: resetting it.
         self.work = 0
 
-    def encode(self, header: ResponseHeader, body: WatchBody) -> bytes:
-        """Encode a watch response as etcd's protobuf WatchResponse."""
-        return self._with_events(header, body, self._events(bytes(body.events)))
+    def encode(self, header: ResponseHeader, body: WatchBody, split_from: Revision) -> list[bytes]:
+        """Encode a response: as one message per revision, or as a whole if an event precedes ``split_from``."""
+        revisions = self._revisions(bytes(body.events), header.raft_term)
+        if revisions and revisions[0].revision >= split_from:
+            self.work += len(revisions) - 1
+            return _split(revisions, body.watch_id)
+        return [self._with_events(header, body, b"".join([each.events for each in revisions]))]
 
-    def encode_in_steps(self, header: ResponseHeader, body: WatchBody) -> Iterator[bytes | int]:
-        """Encode a watch response as an outbox job, which yields the cost of each step and finally the message."""
-        chunks = [self._with_events(header, body, b"")]
-        for each in slices_of(body.events):
+    def encode_in_steps(
+        self, header: ResponseHeader, body: WatchBody, split_from: Revision
+    ) -> Iterator[list[bytes] | int]:
+        """Encode a response like `encode`, yielding messages as they become complete and the cost of each step."""
+        held: list[_EncodedRevision] = []
+        work = 0
+        for raw in slices_of(body.events):
+            if held:
+                # The last revision may continue in the next slice.
+                last = held[-1].revision
+                if split_from <= held[0].revision < last:
+                    yield _split([each for each in held if each.revision < last], body.watch_id)
+                    held = held[-1:]
+                yield work
             before = self.work
-            chunks.append(self._events(each))
-            work, self.work = self.work - before, before
-            yield work + min(len(each) // 64, 300) + len(each) // 300
-        message = b"".join(chunks)
-        chunks.clear()
-        yield message
+            held += self._revisions(raw, header.raft_term)
+            work = self.work - before + min(len(raw) // 64, 300) + len(raw) // 300
+            self.work = before
+        if held and held[0].revision >= split_from:
+            messages = _split(held, body.watch_id)
+        else:
+            messages = [
+                b"".join([self._with_events(header, body, b""), *[each.events for each in held]])
+            ]
+        held.clear()
+        yield messages
+        yield work
 
     def _with_events(self, header: ResponseHeader, body: WatchBody, events: bytes) -> bytes:
         head = self._responses.header(header)
@@ -107,36 +151,74 @@ class WatchResponses:
                 fragment=body.fragment,
             )
             return head + rest.SerializeToString() + events
-        encoded_id = _WATCH_ID_TAG + varint(watch_id) if watch_id else b""
-        return b"".join((head, encoded_id, _FRAGMENT if body.fragment else b"", events))
+        return b"".join(
+            (head, number_field(_WATCH_ID, watch_id), _FRAGMENT if body.fragment else b"", events)
+        )
 
-    def _events(self, raw: bytes) -> bytes:
-        """Translate events into the protobuf ``events`` field, using the cache if possible."""
+    def _revisions(self, raw: bytes, term: Term) -> list[_EncodedRevision]:
+        """Translate events to protobuf and group them by revision, using the cache if possible."""
         if raw == _NO_EVENTS:
-            return b""
-        encoded = self._cache.get(raw)
-        if encoded is None:
+            return []
+        revisions = self._cache.get(raw) if term == self._cached_term else None
+        if revisions is None:
             events = _decode_events(raw)
-            encoded = encoded_events(events)
+            groups: dict[Revision, list[Event]] = {}
+            for event in events:
+                groups.setdefault(event.kv.mod_revision, []).append(event)
+            revisions = []
+            for revision, group in groups.items():
+                header = self._responses.header(ResponseHeader(revision, term))
+                revisions.append(_EncodedRevision(revision, header, encoded_events(group)))
             self.work += _EVENT_WORK * len(events) + len(raw) // 500
-            self._add_to_cache(raw, encoded)
-        return encoded
+            self._add_to_cache(raw, term, revisions)
+        return revisions
 
-    def _add_to_cache(self, raw: bytes, encoded: bytes) -> None:
-        size = len(raw) + len(encoded)
+    def _add_to_cache(self, raw: bytes, term: Term, revisions: list[_EncodedRevision]) -> None:
+        size = 2 * len(raw) + _REVISION_BYTES * len(revisions)
         if size > _CACHE_BYTES_MAX // 4:
             return
-        if self._cached_bytes + size > _CACHE_BYTES_MAX or len(self._cache) >= _CACHE_ENTRIES_MAX:
+        is_full = (
+            self._cached_bytes + size > _CACHE_BYTES_MAX or len(self._cache) >= _CACHE_ENTRIES_MAX
+        )
+        if is_full or term != self._cached_term:
             self._cache.clear()
-            self._cached_bytes = 0
-        self._cache[raw] = encoded
+            self._cached_bytes, self._cached_term = 0, term
+        self._cache[raw] = revisions
         self._cached_bytes += size
+
+
+def _split(revisions: list[_EncodedRevision], watch_id: WatchID) -> list[bytes]:
+    """Return one message per revision. Consecutive items with the same revision are joined."""
+    id_field = number_field(_WATCH_ID, watch_id)
+    messages: list[bytes] = []
+    fields: list[bytes] = []
+    revision = 0
+    for each in revisions:
+        if each.revision == revision:
+            fields.append(each.events)
+            continue
+        if fields:
+            messages.append(b"".join(fields))
+        revision, fields = each.revision, [each.header, id_field, each.events]
+    messages.append(b"".join(fields))
+    return messages
 
 
 class WatchCall(WatchSession):
     """The watch session for a single Watch call."""
 
-    __slots__ = ("_owner", "_used_bytes", "_used_messages", "head", "is_held", "stream")
+    __slots__ = (
+        "_fragmented",
+        "_is_behind",
+        "_owner",
+        "_queued_count",
+        "_split_from",
+        "_used_bytes",
+        "_used_messages",
+        "head",
+        "is_held",
+        "stream",
+    )
 
     def __init__(self, owner: WatchCalls, token: int, head: Head, connection: int) -> None:
         super().__init__(owner.watches.new_session_id(), head, token, connection)
@@ -147,6 +229,14 @@ class WatchCall(WatchSession):
         #: Credit that has been consumed but not yet replenished.
         self._used_messages = 0
         self._used_bytes = 0
+        is_standby = (head.get("user-agent") or "").startswith(_STANDBY_AGENT)
+        #: Responses with an event before this revision are not split.
+        self._split_from: Revision = INT64_MAX if is_standby else 0
+        #: The number of responses since the client's queue was last seen to be short.
+        self._queued_count = 0
+        self._is_behind = False
+        #: The watcher whose latest response was a fragment, which its next response continues.
+        self._fragmented: Watcher | None = None
 
     def can_skip_read_index(self) -> bool:
         return True
@@ -171,18 +261,47 @@ class WatchCall(WatchSession):
             self.is_held = False
             self._owner.transport.release(self.call)
 
+    def begin_delivery(self) -> None:
+        """Decide whether the client has fallen behind, before the delivery itself adds to its queue."""
+        queued_bytes = self.backlog_bytes() + self._owner.transport.queued_bytes(self.call)
+        if queued_bytes < _BEHIND_BYTES:
+            self._queued_count = 0
+        self._is_behind = self._queued_count > _BEHIND_RESPONSES
+
     def send(self, stream: Stream, body: WatchBody, encoded: bytes) -> None:
         """Encode and send a response. Queue it as a job if it is large or this iteration's work budget is used up."""
         outbox, encoder = self._owner.outbox, self._owner.encoder
-        header = body.header
-        if 0 < header.revision < stream.revision and body.events != NO_EVENTS:
-            # Do not let the header revision go backward when sending historical events. This is safe because etcd
-            # clients resume from the revision of the last event.
-            header = ResponseHeader(stream.revision, header.raft_term)
+        header, split_from = body.header, INT64_MAX
+        watcher = stream.watchers.get(body.watch_id)
+        if watcher is not None and body.events != NO_EVENTS:
+            if header.revision < watcher.first_live_revision - 1:
+                # As in etcd, a catch-up that takes several responses does not go back behind the `created` response.
+                header = ResponseHeader(watcher.first_live_revision - 1, header.raft_term)
+            if not (self._is_behind or body.fragment or watcher is self._fragmented):
+                split_from = max(watcher.first_live_revision, self._split_from)
+            self._fragmented = watcher if body.fragment else None
         if len(encoded) < LARGE_BYTES and encoder.work < ITERATION_WORK_MAX:
-            outbox.send(self.call, encoder.encode(header, body))
+            for message in encoder.encode(header, body, split_from):
+                self._queued_count += 1
+                outbox.send(self.call, message)
         else:
-            outbox.send_later(self.call, encoder.encode_in_steps(header, body), len(encoded))
+            steps = encoder.encode_in_steps(header, body, split_from)
+            outbox.send_later(self.call, self._send_in_steps(steps), len(encoded))
+
+    def _send_in_steps(self, steps: Iterator[list[bytes] | int]) -> Iterator[bytes | int]:
+        """Send messages as an outbox job.
+
+        A running job is first in its call's queue, so it can write to the transport directly. The messages of a step
+        then share one write to the socket, whereas the outbox would turn to another call after each.
+        """
+        for step in steps:
+            if isinstance(step, int):
+                yield step
+                continue
+            self._queued_count += len(step)
+            for message in step:
+                if self._owner.transport.send(self.call, message) is SendResult.FULL:
+                    yield message
 
     def delivered(self, messages: int, size: int) -> None:
         """Replenish the stream's credit, unless the client has stopped reading."""
@@ -190,6 +309,9 @@ class WatchCall(WatchSession):
         self._used_bytes += size
         is_due = self._used_messages >= _GRANT_MESSAGES or self._used_bytes >= _GRANT_BYTES
         if is_due and self.stream.is_open and not self._owner.outbox.is_full(self.call):
+            if self._is_behind and min(self.stream.credit_messages, self.stream.credit_bytes) <= 0:
+                # The watchers now catch up on the revisions that they missed without credit.
+                self._split_from = max(self._split_from, self._owner.watches.store_revision() + 1)
             self._owner.watches.grant(self.stream, self._used_messages, self._used_bytes)
             self._used_messages = self._used_bytes = 0
 

@@ -132,6 +132,9 @@ class WatchSession:
         """Decode a queued request. Return None if the request is empty or caused the session to close."""
         raise NotImplementedError
 
+    def begin_delivery(self) -> None:
+        """Prepare for the responses of one delivery from the watch actor."""
+
     def send(self, stream: Stream, body: WatchBody, encoded: bytes) -> None:
         """Forward a response from the watch actor to the client."""
         raise NotImplementedError

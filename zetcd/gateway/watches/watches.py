@@ -431,6 +431,7 @@ class Watches:
 
     def _deliver(self, session: WatchSession, bodies: tuple[tuple[int, bytes], ...]) -> None:
         size, traffic = 0, self._service.traffic
+        session.begin_delivery()
         for stream_id, encoded in bodies:
             stream = session.streams.get(stream_id)
             if stream is None:
@@ -466,6 +467,9 @@ class Watches:
                 self.wake(stream)
         self.delivered_count += len(bodies)
         session.delivered(len(bodies), size)
+
+    def store_revision(self) -> Revision:
+        return self._service.header().revision
 
     def record_positions(self, positions: WatchPositions) -> None:
         """Record the watch actor's report. It applies to a stream only if all earlier responses have arrived."""

@@ -162,7 +162,10 @@ def _translated(request):
         return pb.WatchRequest(cancel_request={"watch_id": request.watch_id})
     if isinstance(request, WatchProgressRequest):
         return pb.WatchRequest(progress_request={})
-    fields = {name: getattr(request, name) for name in ("key", "start_revision", "watch_id")}
+    fields = {
+        name: getattr(request, name)
+        for name in ("key", "start_revision", "watch_id", "range_end", "fragment")
+    }
     return pb.WatchRequest(create_request=fields)
 
 

@@ -1,0 +1,110 @@
+"""Tests how the etcd API divides a watcher's events into responses."""
+
+from __future__ import annotations
+
+from dataclasses import replace
+
+import pytest
+
+from tests.unit.gateway.transport.grpc.peer import header_block, headers
+from tests.unit.gateway.watches.stage import GrpcStage, NativeStage, create
+from zetcd.messages.kv import DeleteRangeRequest, PutRequest
+
+PUT = PutRequest(b"a")
+
+
+def watching(stage, *requests):
+    client = stage.client()
+    client.send(*requests)
+    stage.run()
+    assert [each.what for each in client.read()] == ["created"] * len(requests)
+    return client
+
+
+def shape_after(stage, client, writes):
+    """Apply the writes as one batch, and return each response's watch id, header revision and event revisions."""
+    stage.store(writes)
+    # The client reads only 128 KiB in each iteration.
+    for _ in range(6):
+        stage.run()
+    return [each[1:] for each in client.read() if each.events]
+
+
+@pytest.mark.parametrize("size", [1, 400_000])
+def test_each_watcher_of_a_stream_gets_a_response_per_revision(size):
+    stage = GrpcStage()
+    client = watching(stage, create(), create(watch_id=-7, fragment=True))
+    (session,) = stage.gateway.watches.sessions()
+    shape = shape_after(stage, client, [PutRequest(b"a", bytes(size))] * 3)
+    assert shape == [(each, at, (at,)) for each in (0, -7) for at in (2, 3, 4)]
+    assert session.stream.sequence == 4, "a batch uses one message of credit for each watcher"
+
+
+def test_a_revision_that_spans_several_steps_stays_whole():
+    stage = GrpcStage()
+    stage.store([PutRequest(b"a%040d" % at) for at in range(1_100)])
+    client = watching(stage, create(range_end=b"b"))
+    assert shape_after(stage, client, [PUT, DeleteRangeRequest(b"a", b"b"), PUT]) == [
+        (0, 1_102, (1_102,)),
+        (0, 1_103, (1_103,) * 1_101),
+        (0, 1_104, (1_104,)),
+    ]
+
+
+def test_a_catch_up_is_not_split_and_its_headers_do_not_go_back():
+    stage = GrpcStage()
+    stage.hub.options = replace(stage.hub.options, sync_revisions_max=2)
+    client = stage.client()
+    client.send(create(start_revision=2))
+    assert shape_after(stage, client, [PUT] * 4) == [(0, 5, (2, 3)), (0, 5, (4, 5))]
+    assert shape_after(stage, client, [PUT] * 2) == [(0, 6, (6,)), (0, 7, (7,))]
+
+
+def test_fragments_are_not_split():
+    stage = GrpcStage()
+    stage.hub.options = replace(stage.hub.options, fragment_bytes=2_500)
+    client = watching(stage, create(fragment=True))
+    writes = [PutRequest(b"a", bytes(1_000))] * 4
+    assert shape_after(stage, client, writes) == [(0, 5, (2, 3)), (0, 5, (4, 5))]
+    assert shape_after(stage, client, [PUT] * 2) == [(0, 6, (6,)), (0, 7, (7,))]
+
+
+def test_the_native_protocol_is_not_split():
+    stage = NativeStage()
+    assert shape_after(stage, watching(stage, create()), [PUT] * 2) == [(0, 3, (2, 3))]
+
+
+def test_the_responses_for_a_standby_are_not_split():
+    stage = GrpcStage()
+    client = stage.client()
+    client.stream += 2
+    block = header_block("/etcdserverpb.Watch/Watch", (b"user-agent", b"zetcd-standby/0.7.0"))
+    client.peer.send(headers(client.stream, block))
+    client.send(create())
+    stage.run()
+    assert shape_after(stage, client, [PUT] * 2) == [(0, 3, (2, 3))]
+
+
+def test_revisions_are_merged_only_while_a_client_is_behind():
+    stage = GrpcStage()
+    client = watching(stage, *[create()] * 40)
+    stage.store([PutRequest(b"a", bytes(500))] * 30)
+    stage.serve_watch()
+    stage.store([PUT] * 2)
+    stage.serve_watch()
+    stage.run()
+    events = [each.events for each in client.read() if each.watch_id == 0]
+    assert events == [*[(at,) for at in range(2, 32)], (32, 33)]
+    assert len(shape_after(stage, client, [PUT] * 2)) == 80
+
+
+def test_events_are_encoded_once_for_all_watchers():
+    def work_for(count):
+        stage = GrpcStage()
+        watching(stage, *[create()] * count)
+        stage.store([PUT] * 2)
+        stage.serve_watch()
+        return stage.gateway._watch.encoder.work
+
+    # Each further watcher costs only its additional message.
+    assert work_for(21) - work_for(1) == 20
