@@ -63,7 +63,7 @@ NEWEST := build/newest
 NEWEST_PYTHON := 3.14
 # Tests for the areas that a new Python version affects: dependencies, the event loop, fork, threads and GC.
 NEWEST_TESTS := $(LOWEST_TESTS) tests/unit/client tests/unit/test_supervisor.py \
-  tests/integration/test_single_node.py::test_the_api_end_to_end
+  tests/integration/test_single_node.py::test_the_api_end_to_end tests/integration/python_client/test_holders.py
 # Runs benchmarks and tests against the compiled build. PYTHONSAFEPATH stops the source tree from shadowing it.
 COMPILED := PYTHONSAFEPATH=1 PYTHONPATH="$(CURDIR)/$(RELEASE):$(CURDIR)"
 PREFER_COMPILED = $(MAKE) --no-print-directory $(RELEASE)/.stamp || { rm -rf $(RELEASE); echo "zetcd: measuring the sources"; }

@@ -1,4 +1,4 @@
-"""Compares what seeded sequences of lock and election calls do in the Python clients of three versions.
+"""Compares what seeded sequences of lock and election calls do in the Python clients of several versions.
 
 A sequence is compared up to its first difference, after which the versions are in different states. Set
 ``ZETCD_LOCK_SEEDS`` to play more sequences.
@@ -53,7 +53,15 @@ FIRST_ACQUISITIONS = [
     for rival in ([], [("cluster", "rival")])
     if action in ACTIONS[kind]
 ]
-SEQUENCES = [*FIRST_ACQUISITIONS, *map(sequence, range(int(os.getenv("ZETCD_LOCK_SEEDS", "80"))))]
+#: A task awaits one acquisition in a new task and then makes another, with and without the key.
+SECOND_ACQUISITIONS = [
+    ("tasks", kind, [("job", action), *loss, (who, action)])
+    for kind, action in (("lock", "acquire"), ("lock", "try_acquire"), ("election", "campaign"))
+    for loss in ([], [("cluster", "delete")])
+    for who in ("first", "job")
+]
+SEEDS = range(int(os.getenv("ZETCD_LOCK_SEEDS", "80")))
+SEQUENCES = [*FIRST_ACQUISITIONS, *SECOND_ACQUISITIONS, *map(sequence, SEEDS)]
 
 
 def is_refused_in_block(step):
@@ -77,6 +85,10 @@ def is_receiver(step):
     return step.style == "tasks" and step.holder == "job" and step.who in ("first", "job")
 
 
+def may_resume(step):
+    return is_receiver(step) and not step.before["is_owner"]
+
+
 #: The wrong results of each release, and how to recognize them.
 CORRECTED = {
     "0.5.0": {
@@ -84,7 +96,7 @@ CORRECTED = {
             step.acquires
             and step.holder
             and (step.who != step.holder or step.who not in LASTING)
-            and not is_receiver(step)
+            and not may_resume(step)
             and is_blocked(step.new, step.before)
         ),
         "a nested acquisition competed again, although its block had lost the lock": is_refused_in_block,
@@ -102,8 +114,20 @@ CORRECTED = {
     },
     "0.6.0": {
         "a nested acquisition succeeded without its key": is_refused_in_block,
-        "a task was blocked by an acquisition that it had awaited itself": lambda step: (
-            step.acquires and is_receiver(step) and step.new["result"] == "ok"
+        "a task was blocked by an acquisition that it had awaited, although the key was gone": lambda step: (
+            step.acquires
+            and may_resume(step)
+            and is_blocked(step.old, step.before)
+            and step.new["is_held"] == (step.new["result"] == "ok")
+        ),
+    },
+    "0.7.0": {
+        "a task that acquired for its workers let two of them hold the lock": lambda step: (
+            step.acquires
+            and is_receiver(step)
+            and step.before["is_owner"]
+            and step.old["result"] == "ok"
+            and is_blocked(step.new, step.before)
         ),
     },
 }

@@ -37,8 +37,6 @@ class AsyncCaller(Caller):
         super().__init__()
         self._task = _acting_task()
         direct = _task_awaiting(self._task) if _only_acquires(self._task) else self._task
-        #: Whether the receiver awaits this acquisition and nothing else.
-        self.is_direct = direct is not None
         #: The task that receives the result, or None if it is unknown.
         self._receiver = direct or _task_in_wait(self._task)
 

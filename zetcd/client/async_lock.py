@@ -189,14 +189,14 @@ class _AsyncContender(Holding[asyncio.Lock]):
         return await self._session._client.run(recipe.find_own(self._contender))
 
     async def _resume(self, caller: Caller) -> Claim[asyncio.Lock] | None:
-        """Return the claim with which to compete again, if the task that received the hold also awaits ``caller``."""
+        """Return the claim of a hold whose key is gone, if the task that received the hold also awaits ``caller``."""
         holder = self._holder
         if not isinstance(holder, AsyncCaller) or not isinstance(caller, AsyncCaller):
             return None
         if holder in self._blocks or not caller.follows(holder):
             return None
-        # A task can use `asyncio.wait` to supervise competing callers, so a hold that has its key still excludes them.
-        if (holder.is_direct and caller.is_direct) or await self._find_key() != self.fencing_token:
+        # The task may have passed the hold to a worker, so a hold that has its key excludes every other caller.
+        if await self._find_key() != self.fencing_token:
             return self._take_from(holder)
         return None
 

@@ -296,19 +296,45 @@ def test_a_block_does_not_release_what_its_child_task_acquired(client, in_loop):
 
 
 @pytest.mark.usefixtures("client")
-def test_only_the_task_that_awaited_an_acquisition_can_repeat_it(in_loop, caplog):
+def test_a_dispatcher_that_acquires_for_its_workers_starts_one_at_a_time(in_loop):
+    async def main(session):
+        lock, tokens = AsyncLock(session, "lock"), []
+
+        async def work():
+            # These requests outlast the dispatcher's next acquisition, unless that acquisition waits.
+            for _ in range(10):
+                assert (await session._client.txn().when(lock.is_owner()).commit()).succeeded
+            await lock.release()
+
+        async with asyncio.TaskGroup() as workers:
+            for _ in range(3):
+                await asyncio.create_task(lock.acquire())
+                tokens.append(lock.fencing_token)
+                workers.create_task(work())
+        assert tokens[0] < tokens[1] < tokens[2]
+
+    in_loop(main)
+
+
+def test_an_acquisition_in_a_new_task_is_refused_until_the_key_is_gone(
+    client, in_loop, caplog, monkeypatch
+):
+    monkeypatch.setattr(claims, "_FORGOTTEN_SECONDS", 0)
+
     async def ask(lock):
         return await asyncio.create_task(lock.try_acquire())
 
     async def main(session):
         lock = AsyncLock(session, "lock")
-        assert all([await ask(lock) for _ in range(3)])
-        assert not await asyncio.create_task(ask(lock))
+        assert [await ask(lock) for _ in range(3)] == [True, False, False]
+        assert len(advice(caplog)) == 1
         await asyncio.wait([supervised := asyncio.create_task(lock.try_acquire())])
         assert not supervised.result()
+        client.delete(lock.key)
+        assert not await asyncio.create_task(ask(lock))
+        assert await ask(lock)
 
     in_loop(main)
-    assert not advice(caplog)
 
 
 def test_ordinary_contention_logs_nothing(lock, in_pool, caplog):
