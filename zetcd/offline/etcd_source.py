@@ -1,13 +1,14 @@
-"""Checks whether an import from etcd would omit any cluster members or any writes still in etcd's WAL."""
+"""Checks whether an import from etcd would omit cluster members, v2 keys or writes that are still in etcd's WAL."""
 
 from __future__ import annotations
 
 from collections.abc import Iterator
+from contextlib import suppress
 from pathlib import Path
 
 from zetcd.config import Config
 from zetcd.config.urls import parse_initial_cluster
-from zetcd.core.etcd_snapshot import etcd_log
+from zetcd.core.etcd_snapshot import etcd_log, v2_keys
 from zetcd.core.etcd_snapshot.bolt import BoltReader
 from zetcd.core.etcd_snapshot.members import initial_cluster_of, voters_of
 
@@ -35,6 +36,28 @@ def missing_writes(reader: BoltReader, directory: Path) -> str:
             "were still writing"
         )
     return ""
+
+
+def missing_v2_keys(file: Path, directory: Path) -> str:
+    """Return a warning if the etcd with the store ``file`` and the WAL ``directory`` has v2 keys, or else ""."""
+    index, paths = _newest_v2_snapshot(file.parent)
+    files = _files(directory, index) if has_log(directory) else ()
+    keys = v2_keys.remaining_keys(paths, etcd_log.v2_requests(files, index))
+    if not keys:
+        return ""
+    return (
+        f"etcd's v2 keys, such as {keys[0]!r}, are not imported, because zetcd does not serve the v2 API. If "
+        "clients still need them, switch those clients to v3 on etcd (in Patroni, change etcd to etcd3), copy "
+        "their keys to v3, and import again"
+    )
+
+
+def _newest_v2_snapshot(directory: Path) -> tuple[int, list[str]]:
+    """Return the index and the paths of the newest ``TERM-INDEX.snap``. Like etcd, skip unreadable files."""
+    for file in sorted(directory.glob("*-*.snap"), reverse=True):
+        with suppress(OSError, ValueError):
+            return int(file.stem.partition("-")[2], 16), v2_keys.snapshot_paths(file.read_bytes())
+    return 0, []
 
 
 def missing_members(reader: BoltReader, config: Config) -> str:

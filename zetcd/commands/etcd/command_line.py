@@ -9,7 +9,7 @@ from __future__ import annotations
 from collections.abc import Mapping, Sequence
 from typing import Final
 
-from zetcd.commands.etcd.flags import ACCEPTED, OWN_SETTINGS, Flag, FlagType
+from zetcd.commands.etcd.flags import ACCEPTED, ENABLE_V2, NO_V2, OWN_SETTINGS, Flag, FlagType
 from zetcd.commands.etcd.settings import LauncherError, Settings
 from zetcd.commands.etcd.values import Value, parse, parse_bool
 
@@ -62,7 +62,8 @@ def _take_flag(argument: str, rest: list[str]) -> tuple[str, Value]:
     if flag is None:
         if name in ("help", "h"):
             raise HelpRequested
-        raise UsageError(f"flag provided but not defined: -{name}")
+        advice = f"\n{NO_V2}" if name == ENABLE_V2 else ""
+        raise UsageError(f"flag provided but not defined: -{name}{advice}")
     if flag.kind is FlagType.BOOL:
         return name, _boolean(name, text) if equals else True
     if not equals:

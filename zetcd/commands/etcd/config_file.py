@@ -11,7 +11,7 @@ from typing import Final
 
 import yaml
 
-from zetcd.commands.etcd.flags import ACCEPTED, LISTS, Flag, FlagType
+from zetcd.commands.etcd.flags import ACCEPTED, ENABLE_V2, LISTS, NO_V2, Flag, FlagType
 from zetcd.commands.etcd.settings import LauncherError, Settings
 from zetcd.commands.etcd.values import Value, parse, seconds_of_nanoseconds
 
@@ -115,7 +115,8 @@ def _set(settings: Settings, name: str, key: str, value: object) -> None:
         return
     flag = ACCEPTED.get(name)
     if flag is None or name in _FLAGS_ONLY:
-        settings.warnings.append(f'ignoring unknown key "{key}" in {settings.file}')
+        advice = f": {NO_V2}" if name == ENABLE_V2 and value else ""
+        settings.warnings.append(f'ignoring unknown key "{key}" in {settings.file}{advice}')
         return
     settings.given[name] = _value(flag, key, value)
 

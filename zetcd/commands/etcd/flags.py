@@ -465,3 +465,11 @@ def _with_aliases() -> dict[str, Flag]:
 
 #: All flag names that etcd accepts, including aliases.
 ACCEPTED: Final = _with_aliases()
+
+
+#: A flag that etcd 3.6 removed, and the explanation for those who still set it.
+ENABLE_V2: Final = "enable-v2"
+NO_V2: Final = (
+    "zetcd does not serve the v2 API or import its keys; switch v2 clients to v3 (in Patroni, change etcd to "
+    "etcd3), and remove this setting"
+)

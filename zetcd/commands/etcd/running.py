@@ -25,7 +25,16 @@ from zetcd.commands.etcd.command_line import (
     variable_of,
 )
 from zetcd.commands.etcd.config_file import read_config_file
-from zetcd.commands.etcd.flags import FLAGS, LEGACY_FLAGS, LISTS, Flag, FlagType, Treatment
+from zetcd.commands.etcd.flags import (
+    ENABLE_V2,
+    FLAGS,
+    LEGACY_FLAGS,
+    LISTS,
+    NO_V2,
+    Flag,
+    FlagType,
+    Treatment,
+)
 from zetcd.commands.etcd.settings import LauncherError, Settings
 from zetcd.commands.etcd.translation import translate
 from zetcd.common.go_text import os_error_text
@@ -183,7 +192,10 @@ def with_all_sources(
             **{"variable-name": variable, "variable-value": value},
         )
     for variable in unrecognized(environment):
-        log.warning("unrecognized environment variable", **{"environment-variable": variable})
+        advice = {"mend": NO_V2} if variable == variable_of(ENABLE_V2) else {}
+        log.warning(
+            "unrecognized environment variable", **{"environment-variable": variable}, **advice
+        )
     return settings
 
 

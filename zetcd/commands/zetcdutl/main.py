@@ -31,7 +31,13 @@ from zetcd.errors import ExitCode, InvalidArgument, UnappliedWrites, ZetcdError,
 from zetcd.health.survivor import BUMP_REVISION, BUMP_REVISION_MAX
 from zetcd.messages.raft import HistoryOrigin
 from zetcd.offline.check.member_lock import MemberPaths
-from zetcd.offline.etcd_source import default_wal_dir, has_log, missing_members, missing_writes
+from zetcd.offline.etcd_source import (
+    default_wal_dir,
+    has_log,
+    missing_members,
+    missing_v2_keys,
+    missing_writes,
+)
 from zetcd.offline.lone_member import force_single_member
 from zetcd.offline.new_history import dismiss
 from zetcd.offline.owner import give_to_owner_of, outermost_new
@@ -278,7 +284,7 @@ def import_command(
 
 
 def _check_etcd_log(file: Path, directory: Path | None, *, is_refused: bool) -> None:
-    """Fail or warn if etcd's WAL contains writes that are missing from its store.
+    """Fail or warn if etcd's WAL contains writes that are missing from its store, and warn of v2 keys.
 
     ``directory`` is the WAL directory, or None for a snapshot file.
     """
@@ -298,6 +304,8 @@ def _check_etcd_log(file: Path, directory: Path | None, *, is_refused: bool) -> 
             )
         elif reason:
             _print_note(f"{reason}. These writes will not be restored")
+    if warning := missing_v2_keys(file, directory):
+        _print_note(warning)
 
 
 def _restore(

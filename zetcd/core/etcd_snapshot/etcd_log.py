@@ -13,6 +13,7 @@ from __future__ import annotations
 
 import re
 from collections.abc import Callable, Iterable, Iterator
+from contextlib import suppress
 from typing import Final, NamedTuple
 
 from zetcd.common.varint import read_fields
@@ -32,6 +33,8 @@ _ENTRY, _SNAPSHOT = 2, 5
 _CHANGES: Final = frozenset(
     (4, 5, 6, 7, 8, 9, 1000, 1011, 1100, 1102, 1103, 1104, 1105, 1200, 1201, 1203, 1204)
 )
+#: v2 API requests use the same field numbers, but can be recognized by the method name in field 2.
+_V2_METHODS: Final = (b"PUT", b"POST", b"DELETE", b"QGET", b"SYNC")
 
 Read = Callable[[int], bytes]
 
@@ -77,6 +80,17 @@ def unapplied(files: Iterable[Read], index: int) -> UnappliedEntries:
     return UnappliedEntries(len(changes), snapshot_index > index, max(last_index, snapshot_index))
 
 
+def v2_requests(files: Iterable[Read], index: int) -> Iterator[dict[int, int | bytes]]:
+    """Yield the fields of each v2 API request after ``index`` in the log ``files``."""
+    for read in files:
+        for kind, entry in _records(read):
+            if kind == _ENTRY and not _number(entry, 1) and _number(entry, 3) > index:
+                with suppress(ValueError):
+                    request = dict(read_fields(_bytes(entry, 4)))
+                    if request.get(2) in _V2_METHODS:
+                        yield request
+
+
 def _records(read: Read) -> Iterator[tuple[int, dict[int, int | bytes]]]:
     """Yield the type and fields of each entry and snapshot record. Stop at zero padding or a torn write."""
     while frame := int.from_bytes(read(_LENGTH_BYTES), "little"):
@@ -99,12 +113,10 @@ def _is_change(entry: dict[int, int | bytes]) -> bool:
         # The entry is a membership change.
         return False
     try:
-        request = read_fields(_bytes(entry, 4))
+        request = dict(read_fields(_bytes(entry, 4)))
     except ValueError:
         return True
-    # v2 API requests use the same field numbers, but can be recognized by the method name in field 2.
-    is_v2 = any(field == 2 and value in (b"PUT", b"QGET", b"SYNC") for field, value in request)
-    return not is_v2 and any(field in _CHANGES for field, _ in request)
+    return request.get(2) not in _V2_METHODS and not _CHANGES.isdisjoint(request)
 
 
 def _number(fields: dict[int, int | bytes], field: int) -> int:

@@ -9,6 +9,8 @@ import sys
 import pytest
 
 from tests.environment import build_variables
+from zetcd.commands.etcd.config_file import read_config_file
+from zetcd.commands.etcd.flags import NO_V2
 
 
 def run(*arguments: str, **environment: str) -> subprocess.CompletedProcess[str]:
@@ -115,3 +117,10 @@ def test_a_stage_of_v2_that_is_gone_is_refused_in_etcds_words() -> None:
     assert done.stderr.startswith(
         'invalid value "not-yet" for flag -v2-deprecation: invalid value "not-yet"\n'
     )
+
+
+def test_every_way_to_enable_v2_is_explained() -> None:
+    assert NO_V2 in run("--enable-v2").stderr
+    # The invalid flag keeps the member from starting.
+    assert NO_V2 in run("--discovery-fallback=proxy", ETCD_ENABLE_V2="true").stderr
+    assert NO_V2 in read_config_file("etcd.yml", "enable-v2: true").warnings[0]

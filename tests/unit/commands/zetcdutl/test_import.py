@@ -20,6 +20,7 @@ from tests.unit.commands.zetcdutl.etcd_directories import (
     peer_url,
     unpack,
 )
+from tests.unit.core.etcd_snapshot.etcd_records import v2_entry, v2_snapshot
 from tests.wording import mentions
 from zetcd.backup.archiver import _acquire_hold
 from zetcd.commands.etcd_image import IMAGE_VARIABLE
@@ -61,6 +62,17 @@ def test_the_advice_recovers_every_write(capsys) -> None:
 def test_writes_are_left_out_only_on_request_and_with_a_warning(command: str, capsys) -> None:
     assert run([*command.split(), "--data-dir", "new"]) == 0
     assert "These writes will not be restored" in capsys.readouterr().err
+
+
+@pytest.mark.parametrize(("method", "example"), [(b"PUT", "/logged"), (b"DELETE", "/saved")])
+def test_v2_keys_are_left_out_with_a_warning(etcd: Path, method, example, capsys) -> None:
+    member = etcd / "recovered/member"
+    (member / f"snap/{9:016x}-{9000:016x}.snap").write_bytes(v2_snapshot("/1/saved"))
+    (member / f"snap/{9:016x}-{9001:016x}.snap").write_bytes(b"damaged")
+    log = v2_entry(9000, b"PUT", b"/1/expired") + v2_entry(9001, method, b"/1/logged")
+    (member / f"wal/{9:016x}-{9000:016x}.wal").write_bytes(log)
+    assert run(["import", "recovered", "--data-dir", "new"]) == 0
+    assert repr(example) in capsys.readouterr().err
 
 
 def test_a_wal_elsewhere_is_checked_or_missed(etcd: Path, capsys) -> None:

@@ -6,15 +6,9 @@ from io import BytesIO
 
 import pytest
 
+from tests.unit.core.etcd_snapshot.etcd_records import frame, v2_entry
 from zetcd.common.varint import bytes_field, number_field
 from zetcd.core.etcd_snapshot.etcd_log import files_after, unapplied
-
-
-def frame(kind: int, content: bytes) -> bytes:
-    record = number_field(1, kind) + bytes_field(3, content)
-    padding = -len(record) % 8
-    length = len(record) | ((0x80 | padding) << 56 if padding else 0)
-    return length.to_bytes(8, "little") + record + bytes(padding)
 
 
 def entry(index: int, field: int = 4) -> bytes:
@@ -43,3 +37,8 @@ def test_only_files_that_may_have_later_entries_are_read() -> None:
     names = [f"{number:016x}-{first:016x}.wal" for number, first in enumerate((0, 10, 20))]
     assert files_after([*names, "0.tmp"], 15) == names[1:]
     assert files_after(names[1:], 5) == names[1:]
+
+
+@pytest.mark.parametrize("method", [b"PUT", b"POST", b"DELETE"])
+def test_a_v2_write_is_not_missing_from_the_store(method: bytes) -> None:
+    assert not unapplied([BytesIO(v2_entry(6, method, b"/1/a")).read], 5).changes
