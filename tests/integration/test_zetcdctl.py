@@ -14,6 +14,7 @@ import pytest
 from tests.integration.cluster import PATIENCE_SECONDS, Cluster, client_of, wait_until
 from tests.integration.zetcdctl import Control, Running
 from tests.ports import free_ports
+from zetcd import testing
 from zetcd.client.requests import delete, put
 from zetcd.commands.zetcdctl.main import run
 from zetcd.commands.zetcdctl.quick_get import quick_get
@@ -394,8 +395,21 @@ def test_a_ttl_takes_a_unit(ctl):
     assert (granted["TTL"], stored["TTL"]) == (300, 3600)
 
 
-def test_the_etcd_port_needs_no_scheme(cluster, monkeypatch, capsys):
-    monkeypatch.setattr("zetcd.client.ports._SILENCE_SECONDS", PATIENCE_SECONDS)
+def test_the_etcd_port_needs_no_scheme(cluster, capsys):
     address = f"127.0.0.1:{cluster.nodes[0].client_port}"
     assert run(["--endpoints", address, "--dial-timeout=1m", "endpoint", "status"]) == 0
     assert capsys.readouterr().out.startswith(f"http://{address}")
+
+
+def test_status_waits_for_an_etcd_port_that_opens_later():
+    with testing.Cluster() as late:
+        address = late.http_endpoints.removeprefix("http://")
+        late.kill(member := late.members[0])
+        with Control([address]).started("status", "--wait=1h", "-w", "json") as waiting:
+            (line,) = waiting.lines(1)
+            assert f"tcp://{address}" in line
+            late.restart(member)
+            # The member's verdict is not always healthy, because it also covers this machine's disk.
+            while address in line and line.startswith("Waiting"):
+                (line,) = waiting.lines(1)
+            assert line.startswith("Waiting") or json.loads(line)["members"]

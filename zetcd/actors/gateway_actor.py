@@ -183,7 +183,7 @@ def build(setting: ActorContext) -> tuple[Actor, Sequence[Pollable]]:
         )
     except zmq.ZMQError as error:
         if error.errno == zmq.EADDRINUSE:
-            raise PortInUse(f"one of {', '.join(urls)}") from error
+            raise PortInUse(f"listen-native-client-urls {' or '.join(urls)}") from error
         raise
     options = gateway_options(config, address, mailbox.incarnation)
     core = NativeGateway(options, setting.clock.now())

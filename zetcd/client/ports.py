@@ -86,18 +86,18 @@ class PortDiagnoser:
             self._results[endpoint] = advice("tcp", *address_of(endpoint))
 
 
-def service_at(host: str, port: int) -> PortService:
+def service_at(host: str, port: int, patience: float = 0.0) -> PortService:
     """Identify the service listening at an address.
 
-    This usually takes milliseconds, and never more than a few seconds.
+    This usually takes milliseconds. A slow server gets ``patience`` more seconds for each HTTP or TLS response.
     """
     try:
-        return _service(_zmtp_response(host, port), host, port)
+        return _service(_zmtp_response(host, port), host, port, patience)
     except OSError:
         return PortService.UNKNOWN  # Nothing is listening.
 
 
-def _service(zmtp_answer: bytes, host: str, port: int) -> PortService:
+def _service(zmtp_answer: bytes, host: str, port: int, patience: float = 0.0) -> PortService:
     """Identify the service at an address based on how it responded to a ZeroMQ greeting.
 
     Raises:
@@ -107,10 +107,10 @@ def _service(zmtp_answer: bytes, host: str, port: int) -> PortService:
         # Only peer ports use a PULL socket. ZeroMQ sends the socket type after its greeting.
         return PortService.PEERS if b"PULL" in zmtp_answer else PortService.NATIVE
     question = f"GET /version HTTP/1.1\r\nHost: {host}\r\nConnection: close\r\n\r\n".encode()
-    answer = _send_probe(host, port, question, b"\n").data
+    answer = _send_probe(host, port, question, b"\n", patience=patience).data
     if answer.startswith(b"HTTP/") and b"HTTPS" not in answer:
         return PortService.ETCD
-    return PortService.ETCD_TLS if _speaks_tls(host, port) else PortService.UNKNOWN
+    return PortService.ETCD_TLS if _speaks_tls(host, port, patience) else PortService.UNKNOWN
 
 
 def address_of(endpoint: str) -> tuple[str, int]:
@@ -235,7 +235,13 @@ def _zmtp_response(host: str, port: int, on_reached: Callable[[], object] = bool
 
 
 def _send_probe(
-    host: str, port: int, question: bytes, end: bytes, on_reached: Callable[[], object] = bool
+    host: str,
+    port: int,
+    question: bytes,
+    end: bytes,
+    on_reached: Callable[[], object] = bool,
+    *,
+    patience: float = 0.0,
 ) -> _ProbeResponse:
     """Send a probe and return the response, reading until ``end`` appears or no more data arrives.
 
@@ -245,7 +251,8 @@ def _send_probe(
     answer, began = b"", time.monotonic()
     with socket.create_connection((host, port), _TIMEOUT_SECONDS) as connection:
         on_reached()
-        connection.settimeout(_SILENCE_SECONDS + 2 * (time.monotonic() - began))
+        silence = _SILENCE_SECONDS + 2 * (time.monotonic() - began)
+        connection.settimeout(silence + patience)
         try:
             connection.sendall(question)
             while end not in answer:
@@ -253,6 +260,7 @@ def _send_probe(
                 if not data:
                     return _ProbeResponse(answer, is_ended=True)
                 answer += data
+                connection.settimeout(silence)
         except TimeoutError:
             return _ProbeResponse(answer, is_ended=False)
         except OSError:
@@ -260,7 +268,7 @@ def _send_probe(
     return _ProbeResponse(answer, is_ended=False)
 
 
-def _speaks_tls(host: str, port: int) -> bool:
+def _speaks_tls(host: str, port: int, patience: float) -> bool:
     import ssl  # noqa: PLC0415 - costs a command 10 ms that rarely needs it
 
     # The probe only performs a handshake, so there is no need to verify the server's identity.
@@ -270,7 +278,7 @@ def _speaks_tls(host: str, port: int) -> bool:
     context.set_alpn_protocols(["h2", "http/1.1"])
     try:
         with (
-            socket.create_connection((host, port), _TIMEOUT_SECONDS) as connection,
+            socket.create_connection((host, port), _TIMEOUT_SECONDS + patience) as connection,
             context.wrap_socket(connection, server_hostname=host),
         ):
             return True

@@ -379,7 +379,7 @@ def test_a_listen_address_in_use_is_named(node: Node) -> None:
         node.config, node.clock, MemoryMailbox(node.post, GATEWAY, 3), node.context
     )
     [url] = node.config.listen_native_client_urls
-    with pytest.raises(PortInUse, match=url):
+    with pytest.raises(PortInUse, match=f"listen-native-client-urls {url}"):
         gateway_actor.build(setting)
 
 

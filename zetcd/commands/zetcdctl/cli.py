@@ -267,6 +267,10 @@ class Cli:
             self._scheme = probed_scheme(self.flags.endpoints, self.flags.dial_timeout)
         return self._scheme
 
+    def forget_failed_probe(self) -> None:
+        """Probe the endpoints again at their next use, unless their protocol is known."""
+        self._scheme = self._scheme or None
+
     @property
     def is_web(self) -> bool:
         """Whether the endpoints use the etcd API rather than the native protocol."""

@@ -6,9 +6,15 @@ import threading
 import time
 from contextlib import suppress
 from queue import Empty, SimpleQueue
+from typing import Final
 
 from zetcd.client.options import DEFAULT_PORT, parse_endpoints
 from zetcd.client.ports import PortService, address_of, service_at
+
+#: The pause before an address that did not answer is probed again.
+_RETRY_SECONDS: Final = 0.1
+#: How long silent addresses can delay a command after another address has answered.
+_GRACE_SECONDS: Final = 1.0
 
 
 def probed_scheme(endpoints: str, timeout: float) -> str:
@@ -30,17 +36,28 @@ def probed_scheme(endpoints: str, timeout: float) -> str:
 
 
 def _services(addresses: list[tuple[str, int]], deadline: float) -> list[PortService]:
-    """Probe all addresses at once, and return the answers up to the first native port or the deadline."""
-    answers: SimpleQueue[PortService] = SimpleQueue()
+    """Probe all addresses at once, repeating until one answers or the deadline passes, and return the answers."""
+    answers: SimpleQueue[tuple[tuple[str, int], PortService]] = SimpleQueue()
+    is_done = threading.Event()
 
-    def probe(host: str, port: int) -> None:
-        answers.put(service_at(host, port))
+    def probe(address: tuple[str, int]) -> None:
+        while True:
+            service = service_at(*address, patience=max(0, deadline - time.monotonic()))
+            answers.put((address, service))
+            if service is not PortService.UNKNOWN or is_done.wait(_RETRY_SECONDS):
+                return
 
-    for each in addresses:
+    unreported = set(addresses)
+    for each in unreported:
         # A name lookup cannot be interrupted, so its thread must not delay the exit.
-        threading.Thread(target=probe, args=each, daemon=True).start()
+        threading.Thread(target=probe, args=(each,), daemon=True).start()
     found: list[PortService] = []
     with suppress(Empty):
-        while len(found) < len(addresses) and PortService.NATIVE not in found:
-            found.append(answers.get(timeout=max(0, deadline - time.monotonic())))
+        while (unreported or not found) and PortService.NATIVE not in found:
+            address, service = answers.get(timeout=max(0, deadline - time.monotonic()))
+            unreported.discard(address)
+            if service is not PortService.UNKNOWN:
+                found.append(service)
+                deadline = min(deadline, time.monotonic() + _GRACE_SECONDS)
+    is_done.set()
     return found

@@ -148,3 +148,4 @@ def _wait_until_healthy(cli: Cli, seconds: float) -> list[EndpointResponse]:
             sys.stderr.write(f"Waiting: {printable(reason)}\n")
             said.add(reason)
         time.sleep(POLL_SECONDS)
+        cli.forget_failed_probe()

@@ -1,10 +1,14 @@
 """Tests which protocol zetcdctl chooses for endpoints without a scheme."""
 
+import select
+import socket
+
 import pytest
 import zmq
 
 from tests.unit.client.listeners import HOST, stream, web, zeromq
 from zetcd.client import ports
+from zetcd.commands.zetcdctl import probing
 from zetcd.commands.zetcdctl.cli import Cli, Flags
 from zetcd.commands.zetcdctl.main import run
 
@@ -12,6 +16,7 @@ from zetcd.commands.zetcdctl.main import run
 @pytest.fixture(autouse=True)
 def _patient_probes(monkeypatch):
     monkeypatch.setattr(ports, "_SILENCE_SECONDS", 30)
+    monkeypatch.setattr(probing, "_GRACE_SECONDS", 30)
 
 
 def tls(connection):
@@ -20,9 +25,9 @@ def tls(connection):
     connection.sendall(bytes.fromhex("15030300020228"))
 
 
-def cli_of(*numbers, profile=None, **flags):
+def cli_of(*numbers, profile=None, dial_timeout=30, **flags):
     flags["endpoints"] = ",".join(f"{HOST}:{each}" for each in numbers)
-    return Cli(Flags(dial_timeout=30, **flags), set(flags), profile=profile or {})
+    return Cli(Flags(dial_timeout=dial_timeout, **flags), set(flags), profile=profile or {})
 
 
 def scheme_of(*numbers, **flags):
@@ -39,7 +44,7 @@ def test_the_ports_that_answer_decide_the_protocol():
     ):
         assert scheme_of(clear) == scheme_of(down, clear) == "http"
         assert scheme_of(secure, user="ada:secret") == scheme_of(clear, secure) == "https"
-        assert scheme_of(down) == scheme_of(clear, native) == "tcp"
+        assert scheme_of(down, dial_timeout=0.1) == scheme_of(clear, native) == "tcp"
 
 
 @pytest.mark.parametrize("flag", ["user", "password", "auth_jwt_token", "cacert", "cert", "key"])
@@ -71,3 +76,27 @@ def test_a_new_password_is_not_sent_over_a_probed_http_port(capsys):
             ["--endpoints", f"{HOST}:{clear}", "--dial-timeout=30s", "user", "add", "ada:secret"]
         )
     assert f"http://{HOST}:{clear} (unencrypted)" in capsys.readouterr().err
+
+
+def test_a_port_that_starts_to_answer_within_the_dial_timeout_is_found():
+    failures = iter([True] * 10)
+    with stream(lambda connection: next(failures, False) or web(connection)) as late:
+        assert scheme_of(late) == "http"
+
+
+def test_a_port_that_always_answers_slowly_is_found(monkeypatch):
+    monkeypatch.setattr(ports, "_SILENCE_SECONDS", 0.01)
+
+    def slow(connection):
+        connection.recv(10_000)
+        select.select([connection], [], [], 0.2)
+        connection.sendall(b"HTTP/1.1 400 Bad Request\r\n\r\n")
+
+    with stream(slow) as port:
+        assert scheme_of(port) == "http"
+
+
+def test_a_silent_port_does_not_use_up_the_dial_timeout_beside_one_that_answers(monkeypatch):
+    monkeypatch.setattr(probing, "_GRACE_SECONDS", 0.01)
+    with socket.create_server((HOST, 0)) as silent, stream(web) as clear:
+        assert scheme_of(silent.getsockname()[1], clear, dial_timeout=3600) == "http"
