@@ -59,7 +59,8 @@ class KeyScan:
         start, stop = scan_bounds(key, range_end)
         self._start: bytes = start
         self._stop: bytes | None = stop
-        self._has_long_keys = False
+        #: Limits the batch that follows one with long keys, so that few keys are read in vain. Otherwise, it is 0.
+        self._next_keys_max = 0
         self._group: Sorter | None = None
         self._group_head = b""
         self._is_index_done = bool(range_end) and stop is not None and stop <= start
@@ -124,14 +125,19 @@ class KeyScan:
 
     def _take_from_index(self, keys_max: int) -> list[IndexHit]:
         reading = self._reading
-        wanted = LONG_KEYS_MAX if self._has_long_keys else keys_max
+        wanted = keys_max
+        if self._next_keys_max:
+            wanted = max(LONG_KEYS_MAX, min(keys_max, self._next_keys_max))
         items = self._next_items(wanted)
         reading.work += len(items) if self._is_past() else len(items) // SCANNED_KEYS_PER_WORK
         is_end = len(items) < wanted
-        self._has_long_keys = bool(items) and max([len(i[0]) for i in items]) > PLAIN_BYTES_MAX
-        if self._has_long_keys:
-            is_end = is_end and len(items) <= LONG_KEYS_MAX
-            whole = items if is_end else _complete_groups(items[:LONG_KEYS_MAX])
+        long_at = [at for at, item in enumerate(items) if len(item[0]) > PLAIN_BYTES_MAX]
+        self._next_keys_max = 0
+        if long_at:
+            if len(long_at) > LONG_KEYS_MAX:
+                items, is_end = items[: long_at[LONG_KEYS_MAX]], False
+            whole = items if is_end else _complete_groups(items)
+            self._next_keys_max = len(items) * LONG_KEYS_MAX // min(len(long_at), LONG_KEYS_MAX)
             if not whole:
                 if len(items) >= LONG_KEYS_MAX:
                     self._begin_group(items[0][0][:PLAIN_BYTES_MAX])
@@ -143,7 +149,7 @@ class KeyScan:
         found = reading.view.live_of(items, reading.revision)
         if not found and not is_end and len(items) >= _DEAD_KEYS_MIN:
             self._skip_empty_blocks()
-        if self._has_long_keys:
+        if long_at:
             return sorted(_with_full_keys(reading, found), reverse=self._is_descending)
         return found
 

@@ -50,3 +50,20 @@ def test_batches_together_are_the_live_keys_in_order(store, is_descending, keys_
                     if not scan.is_done:
                         step(keys_max * 5)
                 assert (scan.is_done, scan.live_count) == (True, len(expected))
+
+
+@pytest.mark.parametrize("is_descending", [False, True])
+@pytest.mark.parametrize(("spacing", "batches_max"), [(500, 5), (20, 9)])
+def test_a_scan_keeps_the_keys_around_a_long_key(is_descending, spacing, batches_max):
+    store, reading = SmallStore(), ReadContext()
+    keys = [b"k%04d" % n + (b"x" * 600 if n % spacing == 7 else b"") for n in range(2_000)]
+    for key in keys:
+        store.put(key)
+    with store.view() as view:
+        reading.view = view
+        scan, batches = KeyScan(reading, b"k", b"l", is_descending=is_descending), []
+        while not scan.is_done:
+            batches.append([key for key, _ in scan.take(500)])
+    assert [key for batch in batches for key in batch] == sorted(keys, reverse=is_descending)
+    assert len(batches) <= batches_max
+    assert all(sum(len(key) > 600 for key in batch) <= LONG_KEYS_MAX for batch in batches)
