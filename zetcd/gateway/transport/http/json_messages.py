@@ -266,14 +266,15 @@ def _is_text(value: str) -> bool:
 def _bytes(value: JsonValue, path: str) -> bytes:
     if not isinstance(value, str):
         raise _invalid_value(path, value, "base64")
-    plain = value.translate(_URL_SAFE).rstrip("=")
+    plain = value.translate(_TO_PLAIN_BASE64).rstrip("=")
     try:
         return base64.b64decode(plain + "=" * (-len(plain) % 4), validate=True)
     except (binascii.Error, ValueError):
         raise _invalid_value(path, value, "base64") from None
 
 
-_URL_SAFE: Final = str.maketrans("-_", "+/")
+#: Like etcd, zetcd accepts the URL-safe alphabet, and ignores the line breaks that many encoders insert.
+_TO_PLAIN_BASE64: Final = str.maketrans("-_", "+/", "\r\n")
 
 
 def _enum(field: FieldDescriptor, value: JsonValue, path: str) -> int | None:

@@ -145,6 +145,12 @@ def test_in_texts_are_unicode(text: bytes, wrong: str) -> None:
         read_json(text, pb.AuthenticateRequest)
 
 
+@pytest.mark.parametrize("text", [rb"Zm9vYg==\n", rb"Zm9v\r\nYg==\r\n", rb"Zm\n9vYg=\n="])
+def test_line_breaks_in_base64_are_ignored(text: bytes) -> None:
+    plain = read_json(b'{"key":"Zm9vYg=="}', pb.PutRequest)
+    assert read_json(b'{"key":"%s"}' % text, pb.PutRequest) == plain
+
+
 def test_in_wrong_places_are_named() -> None:
     text = b'{"success":[{},{"request_put":{"key":"?"}}]}'
     with pytest.raises(
