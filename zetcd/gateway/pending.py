@@ -133,6 +133,14 @@ class EncodedRangeRecipient:
     """Marker class for recipients that accept a range result in the form of an `EncodedRange`."""
 
 
+class CollectingRangeRecipient(EncodedRangeRecipient):
+    """A recipient that sends nothing until it has all parts of a range, so the read can still restart."""
+
+    def forget(self, token: int) -> None:
+        """Drop the parts that have been collected for a call."""
+        raise NotImplementedError
+
+
 class RangeStreamRecipient(EncodedRangeRecipient):
     """Marker class for the recipient of a streamed range, which etcd's client never retries."""
 
@@ -160,7 +168,11 @@ class Replies(Protocol):
         ...
 
     def consumed_bytes(self, pending: Pending) -> int:
-        """Return a counter that increases whenever the client reads response data, for this or any other request."""
+        """Return a counter that changes whenever the client reads this response, or data that is ahead of it."""
+        ...
+
+    def pause_seconds_max(self) -> float:
+        """Return how long `consumed_bytes` may stand still, or 0 if the timeout of a silent session applies."""
         ...
 
     def connection_of(self, pending: Pending) -> int:

@@ -40,7 +40,13 @@ from zetcd.gateway.auth import user_answers
 from zetcd.gateway.auth.authorizer import Authorizer
 from zetcd.gateway.gate import ReadinessGate
 from zetcd.gateway.options import GatewayOptions
-from zetcd.gateway.pending import INTERNAL_CREDENTIALS, EncodedRangeRecipient, Pending, Replies
+from zetcd.gateway.pending import (
+    INTERNAL_CREDENTIALS,
+    CollectingRangeRecipient,
+    EncodedRangeRecipient,
+    Pending,
+    Replies,
+)
 from zetcd.gateway.read_queue import ReadQueue, RunningRead
 from zetcd.gateway.reads import children, ranges, records, search, sizes
 from zetcd.gateway.reads.plain_size import DowngradeSpaceCheck
@@ -350,15 +356,16 @@ class ReadServer:
     def _fail_or_restart(self, response: RunningRead, error: Exception) -> None:
         """Fail a read that raised an error, or restart it if a compaction interrupted it."""
         self._queue.hold(response, 0)
-        if (
-            isinstance(error, Compacted)
-            and not response.has_sent
-            and response.starts_count < _STARTS_MAX
-        ):
-            response.slices = None
-            self._queue.add(response)
-        else:
-            self._fail(response.pending, error, has_sent=response.has_sent)
+        pending = response.pending
+        if isinstance(error, Compacted) and response.starts_count < _STARTS_MAX:
+            if isinstance(pending.owner, CollectingRangeRecipient):
+                pending.owner.forget(pending.request_id)
+                pending.parts_bytes, response.has_sent = 0, False
+            if not response.has_sent:
+                response.slices = None
+                self._queue.add(response)
+                return
+        self._fail(pending, error, has_sent=response.has_sent)
 
     def _step(self, response: RunningRead, now: float) -> int:
         """Run one step of a read, and requeue the read if it is not finished."""
@@ -430,11 +437,15 @@ class ReadServer:
         pending.deadline = max(pending.deadline, deadline)
 
     def _wait_for_client(self, response: RunningRead, now: float) -> None:
-        """Schedule a read to be retried. It will not time out as long as the client is consuming other responses."""
+        """Schedule a read to be retried. It will not time out as long as the client keeps reading."""
         taken_bytes = self._replies.consumed_bytes(response.pending)
         if taken_bytes != response.consumed_bytes:
             response.consumed_bytes = taken_bytes
-            response.pending.deadline = max(response.pending.deadline, now + self._stall_seconds)
+            seconds = self._stall_seconds
+            # While memory is low, other reads are waiting for the memory that this one holds.
+            if not (self._queue.is_memory_low and response.is_large):
+                seconds = max(seconds, self._replies.pause_seconds_max())
+            response.pending.deadline = max(response.pending.deadline, now + seconds)
         self._queue.retry_later(response, now)
 
     # --- request types ----------------------------------------------------------------------------

@@ -52,7 +52,7 @@ class CallTransport(Protocol):
         ...
 
     def consumed_bytes(self, token: int) -> int:
-        """Return a counter that increases whenever the client reads response data."""
+        """Return a counter that changes whenever the client reads this call's output, or data that is ahead of it."""
         ...
 
 

@@ -5,7 +5,8 @@ Jobs run in short steps, interleaved with the jobs of other calls, and only make
 
 Each producer of messages limits its own call's queue. Watches use flow-control credit, and range reads check for space
 before sending. To limit the total across all calls, the outbox terminates the calls whose clients have gone the longest
-without reading.
+without reading. Below that limit, a large response ends only if `CallTransport.consumed_bytes` stands still for
+`Outbox.pause_seconds_max`. A read that waits for its client follows the same rule.
 """
 
 from __future__ import annotations
@@ -17,6 +18,7 @@ from typing import Final
 from zetcd.errors import ClientTooSlow, ZetcdError
 from zetcd.gateway.etcd.call_transport import CallTransport
 from zetcd.gateway.transport.grpc import OK, GrpcStatus, SendResult
+from zetcd.gateway.transport.grpc.options import PAUSE_SECONDS_MAX
 
 #: An incremental task. Each step yields either bytes to send or its approximate cost in microseconds.
 Job = Iterator[bytes | int]
@@ -27,10 +29,10 @@ ITERATION_WORK_MAX: Final = 5_000
 STREAM_BYTES_MAX: Final = 256 * 1024 * 1024
 #: If queued large responses exceed this total size, responses to stalled clients are dropped.
 RESPONSE_BYTES_MAX: Final = 128 * 1024 * 1024
-#: A client is considered stalled if it has not read anything for this long.
+#: At that limit, a client is considered stalled if its queue has not moved for this long.
 STALL_SECONDS: Final = 3.0
-#: The client of a buffered list may always pause for this long.
-_DEAD_AFTER_SECONDS_MIN: Final = 15.0
+#: How often the outbox checks that the clients of large responses are reading.
+_CHECK_SECONDS: Final = 1.0
 #: The memory overhead of each queued job, in bytes.
 _JOB_BYTES: Final = 512
 
@@ -50,6 +52,9 @@ class _QueuedOutput:
         self.status: GrpcStatus | None = None
         #: The last time that output was sent or a job made progress.
         self.progress_at = now
+        #: The latest value of `CallTransport.consumed_bytes`, and when it was first seen.
+        self.consumed_bytes = -1
+        self.consumed_at = now
 
 
 def _raise(_token: int, error: Exception) -> None:
@@ -76,12 +81,13 @@ class Outbox:
         """Create an empty outbox. Both callbacks must terminate the given call and remove it from the outbox."""
         self.transport = transport
         self._stream_bytes_max = stream_bytes_max
-        #: A buffered list is dropped if its client has not read anything for this long.
-        self._dead_after_seconds = max(dead_after_seconds, _DEAD_AFTER_SECONDS_MIN)
+        #: A large response is dropped if its client has not read anything for this long.
+        self.pause_seconds_max = max(dead_after_seconds, PAUSE_SECONDS_MAX)
         self._waiting: dict[int, _QueuedOutput] = {}
         self._due: dict[int, _QueuedOutput] = {}
-        #: The calls of `send_whole` that may still have queued output. The range buffer limits their number.
-        self._whole: list[int] = []
+        #: The calls in ``_waiting`` whose output is one message in parts.
+        self._large: dict[int, _QueuedOutput] = {}
+        self._check_at = 0.0
         self._now = 0.0
         self.stream_bytes = 0
         self.response_bytes = 0
@@ -112,7 +118,6 @@ class Outbox:
         for part in parts:
             self.send_part(token, part)
         self.finish(token)
-        self._whole.append(token)
 
     def send_later(self, token: int, job: Job, size: int) -> None:
         """Queue a job that produces messages. ``size`` is the job's memory usage."""
@@ -127,6 +132,8 @@ class Outbox:
         if waiting is None:
             waiting = _QueuedOutput(self._now, are_parts=are_parts, is_response=is_answer)
             self._waiting[token] = waiting
+            if are_parts:
+                self._large[token] = waiting
         return waiting
 
     def _enqueue_job(self, token: int, waiting: _QueuedOutput, job: Job, size: int) -> None:
@@ -170,6 +177,7 @@ class Outbox:
             waiting.items.popleft()
             self._count(waiting, -size)
         del self._waiting[token]
+        self._large.pop(token, None)
         if waiting.status is not None:
             self.transport.finish(token, waiting.status)
         return True
@@ -180,6 +188,7 @@ class Outbox:
         if waiting is not None:
             self._count(waiting, -waiting.size)
             self._due.pop(token, None)
+            self._large.pop(token, None)
 
     # --- once per event loop iteration ------------------------------------------------------------
 
@@ -198,16 +207,18 @@ class Outbox:
                 self.on_defect(token, error)
         if self.stream_bytes > self._stream_bytes_max or self.response_bytes > RESPONSE_BYTES_MAX:
             self._shed(now)
-        if self._whole:
+        if self._large and now >= self._check_at:
             self._end_stalled(now)
         return emptied
 
     def _end_stalled(self, now: float) -> None:
-        self._whole = [token for token in self._whole if token in self._waiting]
-        for token in self._whole:
-            waiting = self._waiting.get(token)
-            if waiting is not None and now - waiting.progress_at > self._dead_after_seconds:
-                detail = f"the client has read nothing for {self._dead_after_seconds:g} s"
+        self._check_at = now + _CHECK_SECONDS
+        for token, waiting in list(self._large.items()):
+            consumed_bytes = self.transport.consumed_bytes(token)
+            if consumed_bytes != waiting.consumed_bytes:
+                waiting.consumed_bytes, waiting.consumed_at = consumed_bytes, now
+            elif now - max(waiting.consumed_at, waiting.progress_at) > self.pause_seconds_max:
+                detail = f"the client has read nothing for {self.pause_seconds_max:g} s"
                 self._on_overflow(token, ClientTooSlow(detail))
 
     def _step(self, waiting: _QueuedOutput) -> int:

@@ -4,10 +4,10 @@ gRPC messages are length-prefixed, so a range response cannot be sent until its 
 if it fits within the limits below. Otherwise, the range is read twice. The first pass only computes the size, and the
 second pass reads at the same revision and sends each part as it goes, so it only needs memory for one part and a queue.
 
-The revision may be compacted during the second pass. If that happens on a gRPC call, the message is padded to its
-declared length so that the client can read the error status that follows. HTTP sends the status before the body, so for
-HTTP calls the second pass builds the entire response before sending anything. Transaction responses are built the same
-way.
+A compaction during the first pass restarts the read. If it happens during the second pass of a gRPC call, the message
+is padded to its declared length so that the client can read the error status that follows. HTTP sends the status before
+the body, so for HTTP calls the second pass builds the entire response before sending anything. Transaction responses
+are built the same way.
 
 RangeStream does not need a second pass, because it sends each part as a separate message.
 """
@@ -39,7 +39,13 @@ from zetcd.gateway.etcd.outbox import Job, Outbox
 from zetcd.gateway.etcd.replies import Recipient
 from zetcd.gateway.etcd.responses import ResponseEncoder
 from zetcd.gateway.etcd.statuses import status_of
-from zetcd.gateway.pending import Credentials, EncodedRangeRecipient, Pending, RangeStreamRecipient
+from zetcd.gateway.pending import (
+    CollectingRangeRecipient,
+    Credentials,
+    EncodedRangeRecipient,
+    Pending,
+    RangeStreamRecipient,
+)
 from zetcd.gateway.traffic import TrafficSampler
 from zetcd.gateway.transport.grpc import GrpcStatus
 from zetcd.gateway.transport.http import HTTP_TOKENS
@@ -57,7 +63,7 @@ from zetcd.messages.kv import (
 BUFFERED_BYTES_MAX: Final = 4 * 1024 * 1024
 #: Maximum total size of the buffered responses. Once this is exceeded, smaller ranges are also read twice.
 TOTAL_BUFFERED_BYTES_MAX: Final = 16 * BUFFERED_BYTES_MAX
-#: The largest buffer for larger gRPC responses. Queued output counts against it, and one response may use half of it.
+#: The largest buffer for larger responses. Queued output counts against it, and one response may use half of it.
 LARGE_BUFFERED_BYTES_MAX: Final = 24 * BUFFERED_BYTES_MAX
 #: That buffer takes at most one part in this many of the free memory.
 _FREE_MEMORY_SHARE: Final = 16
@@ -85,7 +91,7 @@ class _CollectedParts:
     chunks: list[bytes] | None = field(default_factory=list)
 
 
-class RangeResponder(EncodedRangeRecipient):
+class RangeResponder(CollectingRangeRecipient):
     """Sends the responses to unary Range calls."""
 
     def __init__(
@@ -119,16 +125,16 @@ class RangeResponder(EncodedRangeRecipient):
         if collected.chunks is not None:
             collected.chunks.append(b"".join(chunks))
             self._buffered_bytes += size
-            if not self._can_buffer(pending.request_id, collected.size):
+            if not self._can_buffer(collected.size):
                 self._buffered_bytes -= collected.size
                 collected.chunks = None
         return True
 
-    def _can_buffer(self, token: int, size: int) -> bool:
+    def _can_buffer(self, size: int) -> bool:
         if size <= BUFFERED_BYTES_MAX:
             return self._buffered_bytes <= TOTAL_BUFFERED_BYTES_MAX + self._large_bytes_max // 2
         held_bytes = self._buffered_bytes + self._outbox.stream_bytes
-        return token < HTTP_TOKENS and max(held_bytes, 2 * size) <= self._large_bytes_max
+        return max(held_bytes, 2 * size) <= self._large_bytes_max
 
     def _take_collected(self, token: int) -> _CollectedParts | None:
         collected = self._collected.pop(token, None)
@@ -169,7 +175,7 @@ class RangeResponder(EncodedRangeRecipient):
         self._resubmit(token, TxnRequest(success=(again,)), responder, pending.credentials)
 
     def _send_buffered(self, token: int, parts: list[bytes], total: int) -> None:
-        if total <= BUFFERED_BYTES_MAX or token >= HTTP_TOKENS:
+        if total <= BUFFERED_BYTES_MAX:
             self._transport.respond_unary(token, b"".join(parts))
             return
         self._transport.begin_message(token, total)
@@ -190,7 +196,7 @@ class RangeResponder(EncodedRangeRecipient):
         self._transport.finish(pending.request_id, status_of(error))
 
     def forget(self, token: int) -> None:
-        """Drop the collected parts of a call that has ended."""
+        """Drop the collected parts of a call that has ended, or whose read restarts."""
         self._take_collected(token)
 
 

@@ -170,8 +170,12 @@ class EtcdReplies:
         )
 
     def consumed_bytes(self, pending: Pending) -> int:
-        """Return a counter that increases whenever the client reads response data, for this or any other request."""
+        """Return a counter that changes whenever the client reads this response, or data that is ahead of it."""
         return 0 if pending.request_id < 0 else self._transport.consumed_bytes(pending.request_id)
+
+    def pause_seconds_max(self) -> float:
+        """Return how long `consumed_bytes` may stand still."""
+        return self._outbox.pause_seconds_max
 
     def respond_part(self, pending: Pending, part: RangeResponse) -> bool:
         """Send part of a response. Return False if the client's queue is full and the caller should retry later."""

@@ -226,6 +226,10 @@ class NativeReplies:
         """Return a counter that increases whenever the client reads response data, for this or any other request."""
         return cast(Session, pending.owner).stream_bytes_confirmed
 
+    def pause_seconds_max(self) -> float:
+        """Return 0, because a client that reads nothing answers no pings, which ends its session."""
+        return 0.0
+
     def respond_part(self, pending: Pending, part: RangeResponse) -> bool:
         """Send part of a response. Return False if the client's queue is full and the caller should retry later."""
         if not pending.is_open:

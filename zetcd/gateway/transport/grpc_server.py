@@ -12,10 +12,12 @@ import socket
 import ssl
 from collections import deque
 from collections.abc import Callable, Sequence
+from functools import partial
 from typing import Final, Generic, Protocol, TypeVar
 
 from zetcd.common.defects import Defects
 from zetcd.common.name_lookup import format_address
+from zetcd.gateway.transport.full_socket import FullSocket
 from zetcd.gateway.transport.grpc import Event, Output, Transport, connection_of
 from zetcd.gateway.transport.stream_requests import RequestStreams
 
@@ -25,7 +27,7 @@ WRITE_BUFFER_BYTES_HIGH: Final = 256 * 1024
 WRITE_BUFFER_BYTES_LOW: Final = 64 * 1024
 #: Maximum number of bytes per socket read. This is enough for about 2,000 minimal gRPC calls.
 READ_BYTES_MAX: Final = 64 * 1024
-#: How long a closing connection may take to flush its output.
+#: How long the client of a closing gRPC connection may read nothing of the remaining output.
 CLOSE_SECONDS_MAX: Final = 5.0
 #: How long a rejected connection remains open so that the client can read the error.
 REFUSAL_SECONDS: Final = 0.5
@@ -81,6 +83,10 @@ class SocketTransport(Protocol[E]):
 
     def pause(self, number: int, now: float) -> None:
         """Pause output because the socket's write buffer is full."""
+        ...
+
+    def record_reading(self, number: int, now: float) -> None:
+        """Record that the client of a paused connection has read some of the socket's buffer."""
         ...
 
     def resume(self, number: int) -> None:
@@ -311,16 +317,20 @@ class SocketServer(Generic[E]):
     def paused(self, connection: SocketConnection[E]) -> None:
         """Notify the transport that a socket's write buffer is full."""
         self.transport.pause(connection.number, self._loop.time())
+        self.full_socket(connection).start()
         self._set_timer()
 
     def resumed(self, connection: SocketConnection[E]) -> None:
         """Notify the transport that a socket's write buffer has drained."""
         self.transport.resume(connection.number)
+        self.full_socket(connection).resume()
         self.wake()
 
     def disconnected(self, connection: SocketConnection[E]) -> None:
         """Notify the transport that a socket has closed."""
         self.transport.lost(connection.number)
+        if connection.full is not None:
+            connection.full.stop()
         self._forget(connection)
         self.wake()
 
@@ -328,9 +338,16 @@ class SocketServer(Generic[E]):
         """Schedule ``callback`` to run after the other connections have been served."""
         self._loop.call_soon(callback)
 
-    def abort_later(self, connection: SocketConnection[E]) -> None:
-        """Schedule a connection to be aborted in case it cannot flush its remaining output in time."""
-        self._loop.call_later(CLOSE_SECONDS_MAX, connection.socket.abort)
+    def full_socket(self, connection: SocketConnection[E]) -> FullSocket:
+        """Return the checks that tell the transport when a connection's client reads."""
+        if connection.full is None:
+            on_reading = partial(self.transport.record_reading, connection.number)
+            connection.full = FullSocket(connection.socket, self._loop, on_reading)
+        return connection.full
+
+    def close_seconds_max(self) -> float:
+        """Return how long the client of a closing connection may read nothing."""
+        return CLOSE_SECONDS_MAX
 
     def _forget(self, connection: SocketConnection[E]) -> None:
         self._connections.pop(connection.number, None)
@@ -341,13 +358,15 @@ class SocketServer(Generic[E]):
 class SocketConnection(asyncio.Protocol, Generic[E]):
     """The asyncio protocol for a single socket."""
 
-    __slots__ = ("_server", "_unread", "number", "socket")
+    __slots__ = ("_server", "_unread", "full", "number", "socket")
 
     def __init__(self, server: SocketServer[E]) -> None:
         self._server = server
         #: The connection's number in `Transport`, or 0 if it has not been accepted.
         self.number = 0
         self.socket: asyncio.Transport
+        #: This is None until the socket's buffers first fill up.
+        self.full: FullSocket | None = None
         #: Data that has been received but not parsed yet. Reading from the socket is paused until this queue is empty.
         self._unread: deque[bytes] = deque()
         if server.on_accept is not None:
@@ -412,9 +431,10 @@ class SocketConnection(asyncio.Protocol, Generic[E]):
 
     def close(self) -> None:
         """Close the socket once its output has been flushed. The transport has already removed the connection."""
-        if self.socket.get_write_buffer_size():
-            self._server.abort_later(self)
-        self.socket.close()
+        if self.full is not None or self.socket.get_write_buffer_size():
+            self._server.full_socket(self).close(self._server.close_seconds_max())
+        else:
+            self.socket.close()
 
 
 class GrpcServer(SocketServer[Event]):

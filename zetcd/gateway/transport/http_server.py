@@ -27,6 +27,11 @@ class HttpServer(SocketServer[HttpEvent]):
         if connection.number:
             connection.data_received(data)
 
+    def close_seconds_max(self) -> float:
+        """Allow the usual pause, because ``Connection: close`` is an ordinary way to end a response."""
+        assert isinstance(self.transport, HttpTransport)
+        return self.transport.options.write_stall_timeout
+
     def connect(self, connection: SocketConnection[HttpEvent], now: float) -> int | None:
         """Register a connection with the transport."""
         assert isinstance(connection, _HttpConnection)

@@ -264,6 +264,10 @@ class StreamSocket(asyncio.Transport):
         """Return the size of the queued output."""
         return self._pending_bytes
 
+    def consumed_bytes(self) -> int:
+        """Return a counter that changes as the client reads."""
+        return self._streams.transport.consumed_bytes(self._token)
+
     def is_closing(self) -> bool:
         """Return whether the request has ended."""
         return self._is_closed

@@ -115,18 +115,49 @@ def test_a_member_with_little_free_memory_buffers_no_large_list():
     assert stage.gateway.facts()["read_twice"] == 1
 
 
-@pytest.mark.parametrize(("missed", "seconds"), [(3, 10), (15, 20)])
-def test_a_buffered_list_is_dropped_when_its_client_stops_reading(missed, seconds):
-    stage = stage_with(free_bytes=2**32, dead_after_missed=missed)
-    stage.fill(10, bytes(1_000_000))
-    stage.begin(stage.peer(reads=False), "KV/Range", pb.RangeRequest(**ALL))
-    for _ in range(20):
-        stage.turn()
+def compact_during_first_pass(stage, times):
+    """Compact the store whenever a list has collected a part, and return how often that happened."""
+    count = 0
+    for _ in range(500):
+        stage.turn(0.002)
         stage.confirm_reads()
-    for stalled in (1, 0):
-        stage.now += seconds
-        stage.turn()
-        assert stage.gateway.facts()["stalled"] == stalled
+        if count < times and any(each.parts_bytes for each in stage.gateway._replies.waiting()):
+            stage.store([DeleteRangeRequest(b"k%06d" % count), CompactionRequest(22 + count)])
+            count += 1
+    return count
+
+
+@pytest.mark.parametrize(
+    ("times", "revision", "starts", "code"),
+    [(2, 0, 2, Code.OK), (9, 0, 3, Code.OUT_OF_RANGE), (9, 21, 1, Code.OUT_OF_RANGE)],
+)
+def test_a_compaction_restarts_a_list_of_current_data_that_is_unsent(times, revision, starts, code):
+    stage = stage_with(free_bytes=2**32)
+    stage.fill(20, bytes(1_000_000))
+    peer = stage.peer()
+    stream = stage.begin(peer, "KV/Range", pb.RangeRequest(**ALL, revision=revision))
+    assert compact_during_first_pass(stage, times) == starts
+    assert peer.status(stream)[0] == code
+    if code is Code.OK:
+        (whole,) = stage.messages(peer, stream, pb.RangeResponse)
+        assert [kv.key for kv in whole.kvs] == [b"k%06d" % number for number in range(2, 20)]
+        assert (whole.header.revision, whole.count) == (23, 18)
+
+
+@pytest.mark.parametrize(("path", "free_bytes"), [("range", 2**32), ("range", 0), ("txn", 0)])
+def test_over_http_a_list_of_6_mb_is_one_body(path, free_bytes):
+    stage = stage_with(free_bytes)
+    stage.fill(6, bytes(1_000_000))
+    request = to_json(pb.RangeRequest(**ALL))
+    body = request if path == "range" else {"success": [{"request_range": request}]}
+    number = stage.post(f"/v3/kv/{path}", json.dumps(body))
+    stage.finish()
+    head, _, text = stage.heard[number].partition(b"\r\n\r\n")
+    assert b"Content-Length: %d" % len(text) in head
+    answer = json.loads(text)
+    assert (
+        len((answer if path == "range" else answer["responses"][0]["response_range"])["kvs"]) == 6
+    )
 
 
 def test_a_large_list_is_read_once_unless_stalled_clients_hold_the_buffer():

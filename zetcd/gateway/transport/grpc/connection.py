@@ -106,7 +106,7 @@ class ReadProgress:
     __slots__ = ("checked_at", "consumed_bytes", "sent_bytes", "stalled_bytes")
 
     def __init__(self) -> None:
-        #: The total number of bytes sent from the queues so far.
+        #: The total number of bytes sent from the queues so far, plus one for each `Transport.record_reading`.
         self.consumed_bytes = 0
         #: Number of bytes queued on stalled streams as of the last check.
         self.stalled_bytes = 0
@@ -172,7 +172,7 @@ class Connection:
         self.ready: deque[Stream] = deque()
         self.queued_bytes = 0
         self.reading = ReadProgress()
-        #: Whether the socket's send buffer is full, and when it became full.
+        #: Whether the socket's send buffer is full, and when it became full or the client last read from it.
         self.is_paused = False
         self.paused_at = 0.0
         #: Whether to close the socket once `output` has been written, and the reason for closing it.

@@ -10,6 +10,9 @@ MIB: Final = 1024 * KIB
 
 #: etcd's default for ``max-concurrent-streams``. This value is not advertised to clients.
 UNLIMITED_STREAMS: Final = 2**32 - 1
+#: How long a client may read nothing while output is waiting for it. On a congested link, TCP's retransmissions and
+#: HTTP/2's window updates can be tens of seconds apart.
+PAUSE_SECONDS_MAX: Final = 60.0
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
@@ -95,7 +98,7 @@ class TransportOptions:
     #: How long the server waits for a reply to its ping (etcd: ``grpc-keepalive-timeout``).
     keepalive_timeout: float = 20.0
     #: A connection is closed if its socket buffer is full and the peer does not read anything for this long.
-    write_stall_timeout: float = 60.0
+    write_stall_timeout: float = PAUSE_SECONDS_MAX
 
     # --- flood protection: token buckets
 

@@ -179,6 +179,13 @@ class Transport:
             connection.paused_at = now
             set_timer(connection, now + self.options.write_stall_timeout, now)
 
+    def record_reading(self, number: int, now: float) -> None:
+        """Record that the client of a paused connection has read some of the socket's buffer."""
+        connection = self._connections.get(number)
+        if connection is not None:
+            connection.paused_at = now
+            connection.reading.consumed_bytes += 1
+
     def resume(self, number: int) -> None:
         """Resume output after the socket's write buffer has drained."""
         connection = self._connections.get(number)
@@ -412,9 +419,17 @@ class Transport:
         return connection is None or can_accept_response(connection, now, is_small=is_small)
 
     def consumed_bytes(self, token: int) -> int:
-        """Return a byte counter that increases as the call's client reads its queued output."""
+        """Return a counter that changes as the call's client reads.
+
+        Unless its own window blocks it, a call only waits for its turn, so all progress of the connection counts.
+        """
         connection = self._connections.get(token >> STREAM_ID_BITS)
-        return 0 if connection is None else connection.reading.consumed_bytes
+        if connection is None:
+            return 0
+        stream = connection.streams.get(token & LOW_31_BITS)
+        if stream is not None and stream.queued_bytes and stream.send_window <= 0:
+            return stream.sent_bytes
+        return connection.reading.consumed_bytes
 
     # --- socket output ----------------------------------------------------------------------------
 

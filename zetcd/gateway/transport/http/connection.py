@@ -100,13 +100,16 @@ class HttpConnection:
         self.output_bytes = 0
         #: The current request's translation jobs, each paired with its memory usage.
         self.backlog: deque[tuple[Job, int]] = deque()
+        #: The memory of those jobs, or the full length of the message in `parts`.
         self.backlog_bytes = 0
+        #: The parts of a message that will be sent as one body, or None if no such message has begun.
+        self.parts: list[bytes] | None = None
         #: Whether the first job is assembling a complete message in memory. Such a job produces no output until it
         #: finishes, and other jobs may be waiting for it to release its memory.
         self.is_collecting = False
-        #: The number of bytes written to the socket.
+        #: The number of bytes written to the socket, plus one for each `HttpTransport.record_reading`.
         self.sent_bytes = 0
-        #: Whether the socket's write buffer is full, and the time at which it filled up.
+        #: Whether the socket's write buffer is full, and when it filled up or the client last read from it.
         self.is_paused = False
         self.paused_at = 0.0
         self.is_lingering = False
@@ -124,7 +127,7 @@ class HttpConnection:
         exchange = self.exchange
         if exchange is None:
             timeout = options.handshake_timeout if self.has_partial else options.idle_timeout
-            return self.since + timeout
+            return max(self.since, self.paused_at) + timeout
         if exchange.has_ended or exchange.splitter is not None:
             return float("inf")
         return self.since + options.body_timeout
@@ -168,8 +171,9 @@ class HttpConnection:
         self.output_bytes = 0
 
     def drop_backlog(self) -> None:
-        """Discard the remaining jobs after a request has ended."""
+        """Discard the remaining jobs and parts of a request."""
         self.backlog.clear()
+        self.parts = None
         self.shared.queued_bytes -= self.backlog_bytes
         self.backlog_bytes = 0
 
@@ -177,6 +181,11 @@ class HttpConnection:
     def queued_bytes(self) -> int:
         """The number of bytes queued for the client, including output that has not been translated to JSON yet."""
         return self.output_bytes + self.backlog_bytes
+
+    @property
+    def is_done(self) -> bool:
+        """Whether to close the socket now. The last response is first sent at the client's pace, like any other."""
+        return self.is_closed and (self.exchange is not None or not self.output)
 
     def close(self) -> None:
         """Close the socket after the queued output is sent."""

@@ -6,6 +6,8 @@ from dataclasses import dataclass
 from enum import IntEnum
 from typing import Final
 
+from zetcd.gateway.transport.grpc.options import PAUSE_SECONDS_MAX
+
 KIB: Final = 1024
 MIB: Final = 1024 * KIB
 
@@ -85,7 +87,7 @@ class HttpOptions:
     #: How long a connection may remain idle between requests.
     idle_timeout: float = 120.0
     #: A connection is closed if its socket buffer is full and the peer does not read anything for this long.
-    write_stall_timeout: float = 60.0
+    write_stall_timeout: float = PAUSE_SECONDS_MAX
     #: How long the connection remains open for the client to read the response, if the server responded without reading
     #: the entire request.
     linger_timeout: float = 2.0

@@ -12,6 +12,7 @@ from functools import partial
 from typing import Final
 
 from zetcd.common.defects import Defects
+from zetcd.errors import Code
 from zetcd.gateway.transport.grpc import OK, GrpcStatus, Output, SendResult, Writable
 from zetcd.gateway.transport.http import backlog
 from zetcd.gateway.transport.http.connection import HttpConnection, HttpEvent, HttpShared
@@ -27,7 +28,7 @@ from zetcd.gateway.transport.http.reading import (
     release,
 )
 from zetcd.gateway.transport.http.writing import (
-    begin_parts,
+    begin_message,
     finish_call,
     line_in_steps,
     part_in_steps,
@@ -134,6 +135,13 @@ class HttpTransport:
             connection.paused_at = now
             connection.set_timer()
 
+    def record_reading(self, number: int, now: float) -> None:
+        """Record that the client of a paused connection has read some of the socket's buffer."""
+        connection = self._connections.get(number)
+        if connection is not None:
+            connection.paused_at = now
+            connection.sent_bytes += 1
+
     def resume(self, number: int) -> None:
         """Resume output after the socket's write buffer has drained."""
         connection = self._connections.get(number)
@@ -216,7 +224,10 @@ class HttpTransport:
         found = self._find_unfinished(token)
         if found is None:
             return
-        if found[0].backlog:
+        if (parts := found[0].parts) is not None and status.code is Code.OK:
+            found[0].drop_backlog()
+            self.respond_unary(token, b"".join(parts))
+        elif found[0].backlog:
             found[1].is_finished = True
             backlog.add(found[0], backlog.once(partial(finish_call, *found, status)), 0)
         else:
@@ -241,7 +252,7 @@ class HttpTransport:
         found = self._find_unfinished(token)
         if found is None:
             return SendResult.GONE
-        begin_parts(*found, length)
+        begin_message(*found, length)
         return SendResult.TAKEN
 
     def send_part(self, token: int, part: bytes) -> SendResult:
@@ -249,6 +260,9 @@ class HttpTransport:
         found = self._find_unfinished(token)
         if found is None:
             return SendResult.GONE
+        if found[0].parts is not None:
+            found[0].parts.append(part)
+            return SendResult.TAKEN
         if self._is_full(*found):
             return SendResult.FULL
         backlog.add(found[0], part_in_steps(*found, part), len(part) + _JOB_BYTES)
@@ -304,7 +318,7 @@ class HttpTransport:
         return True
 
     def consumed_bytes(self, token: int) -> int:
-        """Return the number of bytes sent on a call's connection. The count increases as the client reads."""
+        """Return a counter that increases as the call's client reads."""
         found = self._find(token)
         return 0 if found is None else found[0].sent_bytes
 
@@ -329,18 +343,18 @@ class HttpTransport:
         dirty, shared.dirty = shared.dirty, {}
         outputs: list[Output] = []
         for number, connection in dirty.items():
-            if connection.is_paused and not connection.is_closed:
+            if connection.is_paused and not connection.is_done:
                 continue
             if connection.output or connection.is_closed:
-                is_ending = connection.is_closed or connection.is_lingering
+                is_ending = connection.is_done or connection.is_lingering
                 data = connection.take_output(
                     sys.maxsize if is_ending else self.options.iteration_bytes_max
                 )
                 if connection.output:
                     shared.dirty[number] = connection
                 self.sent_bytes += len(data)
-                outputs.append(Output(number, data, connection.is_closed))
-            if connection.is_closed:
+                outputs.append(Output(number, data, connection.is_done))
+            if connection.is_done:
                 self._connections.pop(number, None)
             self._notify_writable(connection)
         return outputs

@@ -24,12 +24,14 @@ NO_SNIFF: Final = (("X-Content-Type-Options", "nosniff"),)
 #: The escape sequences that Go uses for special characters in HTML.
 _HTML: Final = str.maketrans({"&": "&amp;", "<": "&lt;", ">": "&gt;", '"': "&#34;", "'": "&#39;"})
 #: Messages up to this size are translated in full and then sent as a single body, chunk or frame, because some clients
-#: assume that each chunk of a watch stream contains exactly one response.
+#: assume that each chunk of a watch stream contains exactly one response, and others read only one chunk of a list.
 _UNSPLIT_BYTES_MAX: Final = 16 * 1024 * 1024
 #: Maximum total size of the messages that are being translated in memory.
 _COLLECTING_BYTES_MAX: Final = 32 * 1024 * 1024
 #: Messages up to this size are exempt from `_COLLECTING_BYTES_MAX`.
 _SMALL_BYTES_MAX: Final = 256 * 1024
+#: A list of small keys is about this many times larger in JSON than in protobuf.
+_JSON_GROWTH: Final = 4
 _WAITING_WORK: Final = 20
 _REASONS: Final = {each.value: each.phrase for each in HTTPStatus} | {499: "Client Closed Request"}
 _STATUSES: Final[Mapping[Code, int]] = {
@@ -304,8 +306,20 @@ def _texts(writer: JsonWriter, part: bytes) -> Iterator[bytes]:
         yield writer.feed(view[at : at + STEP_BYTES])
 
 
+def begin_message(connection: HttpConnection, exchange: Exchange, length: int) -> None:
+    """Start a unary response that is supplied in parts. It is sent as one body if its size and the memory allow."""
+    shared = connection.shared
+    free_bytes = shared.options.process_queue_bytes_max // _JSON_GROWTH - shared.queued_bytes
+    if length > min(_UNSPLIT_BYTES_MAX, free_bytes):
+        begin_parts(connection, exchange, length)
+        return
+    connection.parts = []
+    connection.backlog_bytes += length
+    shared.queued_bytes += length
+
+
 def begin_parts(connection: HttpConnection, exchange: Exchange, length: int) -> None:
-    """Start a unary response whose protobuf encoding will be supplied in parts."""
+    """Start a unary response that is translated and sent in chunks."""
     assert exchange.binding is not None
     exchange.part_left = length
     exchange.writer = JsonWriter(exchange.binding.response, length)

@@ -109,8 +109,14 @@ def part(*keys: bytes, header: pb.ResponseHeader | None = None, count: int = 0) 
     return pb.RangeResponse(header=header, kvs=kvs, count=count).SerializeToString()
 
 
-def test_a_list_in_parts_is_one_document() -> None:
+@pytest.mark.parametrize(
+    ("other_lists", "framing"), [(3, "content-length"), (4, "transfer-encoding")]
+)
+def test_a_list_in_parts_is_one_body_while_memory_allows(other_lists: int, framing: str) -> None:
     browser = Browser()
+    for _ in range(other_lists):
+        browser.transport.begin_message(browser.call("/v3/kv/range").token, 16 * 2**20)
+        browser.number = browser.transport.connect(0.0) or 0
     call = browser.call("/v3/kv/range")
     header = pb.ResponseHeader(revision=9)
     parts = [part(header=header), part(b"a", b"b"), part(b"c"), part(b"", b"d", count=5)]
@@ -120,7 +126,8 @@ def test_a_list_in_parts_is_one_document() -> None:
     browser.transport.finish(call.token)
     browser.listen()
     _, headers, body = browser.answer()
-    assert headers["transfer-encoding"] == "chunked"
+    assert framing in headers
+    assert browser.transport.queued_bytes_total == other_lists * 16 * 2**20
     assert body == (
         b'{"header":{"revision":"9"},"kvs":[{"key":"YQ=="},{"key":"Yg=="},{"key":"Yw=="},{},'
         b'{"key":"ZA=="}],"count":"5"}'
@@ -140,10 +147,40 @@ def test_a_list_without_a_key_in_its_last_part() -> None:
     assert browser.answer()[2] == b'{"kvs":[{"key":"YQ=="}]}'
 
 
-def test_a_list_that_breaks_off_is_seen_to_be_broken() -> None:
+def test_a_list_that_fails_before_its_body_is_sent_is_an_ordinary_error() -> None:
     browser = Browser()
     call = browser.call("/v3/kv/range")
     browser.transport.begin_message(call.token, 1000)
+    browser.transport.send_part(call.token, part(b"a"))
+    browser.transport.finish(call.token, GrpcStatus(Code.OUT_OF_RANGE, "compacted"))
+    browser.listen()
+    assert (browser.status(), browser.transport.queued_bytes_total) == (400, 0)
+
+
+@pytest.mark.parametrize("connection", ["close", "keep-alive"])
+@pytest.mark.parametrize("keeps_reading", [True, False])
+def test_a_body_waits_as_long_as_its_client_reads(connection: str, keeps_reading: bool) -> None:
+    browser = Browser()
+    transport, body = browser.transport, bytes(1_000_000)
+    token = browser.get("/health", {"Connection": connection}).token
+    transport.pause(browser.number, 0.0)
+    transport.respond(token, HttpResponse(200, "text/plain", body))
+    for _ in range(5):
+        browser.wait(50)
+        if keeps_reading:
+            transport.record_reading(browser.number, browser.now)
+    assert browser.is_closed != keeps_reading
+    transport.resume(browser.number)
+    browser.wait(61)
+    assert browser.heard.endswith(body) == keeps_reading
+    assert browser.is_closed == (connection == "close" or not keeps_reading)
+    assert transport.queued_bytes_total == 0
+
+
+def test_a_list_that_breaks_off_is_seen_to_be_broken() -> None:
+    browser = Browser()
+    call = browser.call("/v3/kv/range")
+    browser.transport.begin_message(call.token, 16 * 2**20 + 1)
     browser.transport.send_part(call.token, part(b"a"))
     browser.transport.finish(call.token, GrpcStatus(Code.OUT_OF_RANGE, "compacted"))
     browser.listen()
