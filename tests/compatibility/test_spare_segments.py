@@ -1,4 +1,4 @@
-"""Tests that the logs with spare segments that 0.6.0 wrote can be read and continued."""
+"""Tests that released logs with a spare segment or a reserve can be read and continued."""
 
 from __future__ import annotations
 
@@ -8,16 +8,30 @@ import pytest
 
 from tests.compatibility.directories import unpack
 from tests.compatibility.record import recorded
+from tests.compatibility.reserves import RESERVE_NAMES
 from tests.compatibility.spare_segments import OPTIONS, RENAME_LOST, WAITING, append
 from zetcd.runtime.files.durable import OSFileSystem
 from zetcd.runtime.files.log_storage import open_log
 
 
+@pytest.mark.parametrize("release", ["0.6.0", "0.7.0"])
 @pytest.mark.parametrize("name", [WAITING, RENAME_LOST])
-def test_a_log_with_a_spare_segment_keeps_its_entries_and_takes_more(name, tmp_path):
-    expected = unpack(recorded("0.6.0", "spare_segments"), name, tmp_path)
+def test_a_log_with_a_spare_segment_keeps_its_entries_and_takes_more(release, name, tmp_path):
+    expected = unpack(recorded(release, "spare_segments"), name, tmp_path)
     wal = tmp_path / name / "data/wal"
     assert any((wal / "next.tmp").read_bytes()) == (name == RENAME_LOST)
+    assert_continues(wal, expected)
+
+
+@pytest.mark.parametrize("name", RESERVE_NAMES)
+def test_a_log_with_a_reserve_keeps_its_entries_and_takes_more(name, tmp_path):
+    expected = unpack(recorded("0.7.0", "reserves"), name, tmp_path)
+    wal = tmp_path / name / "data/wal"
+    assert set((wal / name).read_bytes()) == {0}
+    assert_continues(wal, expected)
+
+
+def assert_continues(wal, expected):
     with closing(open_log(OSFileSystem(), str(wal), OPTIONS)) as log:
         append(log, "after the upgrade")
     with closing(open_log(OSFileSystem(), str(wal), OPTIONS)) as log:
