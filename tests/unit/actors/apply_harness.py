@@ -34,7 +34,7 @@ class Alone:
         directory = Path(node.config.store_dir())
         lmdb_trust.open_directory(directory, "boot")
         self.backend = LmdbBackend(directory, map_bytes=map_bytes)
-        store = DefragmentableStore(self.backend, directory, map_bytes)
+        self.store = store = DefragmentableStore(self.backend, directory, map_bytes)
         applier = apply_actor.open_applier(node.config, store)
         if slice_keys:
             options = ApplierOptions(node.id, slice_keys=slice_keys)

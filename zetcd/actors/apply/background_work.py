@@ -46,6 +46,11 @@ class Store(Backend, Protocol):
         """Whether a defragmentation is in progress."""
         ...
 
+    @property
+    def slice_pairs(self) -> int:
+        """The number of pairs that the latest `defragment_step` copied."""
+        ...
+
     def begin_defragmentation(self) -> None:
         """Start copying the store into a new, compact file without free pages."""
 
@@ -204,6 +209,7 @@ class BackgroundWork:
             return
         began = self._clock.cpu_seconds()
         failure = self._backend.defragment_step(self.copy_pace.size)
+        self.copy_pace.size = max(1, self._backend.slice_pairs)
         self._record_slice("defragmentation", self.copy_pace, began)
         if failure is not None:
             self._end_defragmentation(failure)

@@ -240,8 +240,9 @@ class Applier:
             entries: Consecutive log entries. Any that have already been applied are skipped.
             now: Monotonic time in seconds, used to start lease timers.
             pause: A callback that is invoked between slices of a long-running entry and returns the current time. If
-                provided, the transaction is committed after the first entry that pauses, and the caller must resubmit
-                the remaining entries.
+                provided, the transaction is committed after the first entry that pauses or changes the cluster's
+                version, and the caller must resubmit the remaining entries. The caller can therefore convert the store
+                before those entries fill it in the earlier format.
 
         Raises:
             InvariantViolation: the entries have a gap, or an entry conflicts with one that was already applied.
@@ -272,10 +273,11 @@ class Applier:
                 now=now,
             )
             self.transaction, self._execution, self._pause = transaction, execution, pause
+            version = self.version.current
             for position, entry in enumerate(fresh):
                 self.executing, self.revision_before = entry.index, self.state.current_revision
                 self._apply_and_digest(transaction, execution, entry, output, slicer)
-                if slicer.pauses and pause is not None:
+                if pause is not None and (slicer.pauses or self.version.current is not version):
                     fresh = fresh[: position + 1]
                     break
             self.transaction, self._execution, self._pause = None, None, None

@@ -92,6 +92,8 @@ class Defragmentation:
         #: The reason that the copy was aborted, or an empty string if it is still valid.
         self.failure = ""
         self.is_complete = False
+        #: The number of pairs in the latest slice.
+        self.slice_pairs = 0
 
     def step(self, pairs_max: int) -> None:
         """Copy the next slice.
@@ -102,6 +104,7 @@ class Defragmentation:
         if self.failure or self.is_complete:
             return
         pairs = self._next_pairs(pairs_max)
+        self.slice_pairs = len(pairs)
         if pairs:
             if self._last is not None and pairs[-1] <= self._last:
                 raise damage(f"table {self._table.name.lower()}: the rows are out of order")
@@ -393,6 +396,11 @@ class DefragmentableStore:
     def is_defragmenting(self) -> bool:
         """Whether a copy is in progress. If so, call `defragment_step` between transactions."""
         return self._defragmentation is not None
+
+    @property
+    def slice_pairs(self) -> int:
+        """The number of pairs in the latest slice of the copy in progress. Large values end a slice early."""
+        return 0 if self._defragmentation is None else self._defragmentation.slice_pairs
 
     def begin_defragmentation(self) -> None:
         """Start defragmenting the store. Only one defragmentation can run at a time.
