@@ -31,8 +31,10 @@ from zetcd.messages.state import (
 from zetcd.runtime.files.archive_hold import read_summary
 from zetcd.runtime.files.background import LatestResult
 from zetcd.runtime.peers.own_address import lost_address
+from zetcd.runtime.processes.memory import Memory
 from zetcd.supervision.evidence import ArchiverMonitor, GatewayFailures, ReplicatorMonitor
 from zetcd.supervision.memory import AuthorityMonitor, ClusterArchive
+from zetcd.supervision.memory_limit import MemoryLimitWarning
 from zetcd.supervision.recoverable import RecoverableMonitor
 from zetcd.supervision.service import service_of
 from zetcd.telemetry.metrics import sample
@@ -73,6 +75,7 @@ class NodeHealth:
         self._recoverable = RecoverableMonitor(config)
         self._authorities = AuthorityMonitor(Path(config.data_dir))
         self.replicator = ReplicatorMonitor()
+        self._memory_limit = MemoryLimitWarning(config, Memory())
 
     def record_gateways(self, gateways: Mapping[str, GatewayActorState | None], now: float) -> None:
         """Record the state of each gateway, which is None for a gateway that is not ready."""
@@ -100,6 +103,7 @@ class NodeHealth:
             details: a tuple of (whether to request details from other members, this member's own details).
             traffic: like ``details``, but for the traffic statistics shown by ``top``.
         """
+        self._memory_limit.record_members(len(view.members))
         apply, snapshot = states.apply or ApplyActorState(), states.snapshot or SnapshotActorState()
         lag = states.wal.archive.lag_seconds if states.wal and states.wal.archive else None
         phase = "" if apply.standby_phase is None else apply.standby_phase.name.lower()

@@ -21,6 +21,8 @@ SMALL_STORE_BYTES: Final = 32 * MIB
 _SMALL_STORE_SHARE: Final = 8
 #: Deleting all keys in one request grows the file by up to this many times the size of the index.
 _DELETE_GROWTH: Final = 6
+#: The memory that a busy member's processes need in addition to the raft actor's backlog.
+_PROCESSES_BYTES: Final = 256 * MIB
 
 
 class MemoryBudget(NamedTuple):
@@ -52,11 +54,17 @@ def with_growth(store_bytes: int) -> int:
 
 def reserve_bytes(config: Config) -> int:
     """Return the amount of memory reserved for the raft actor's backlog and for responses."""
+    return _backlog_bytes(config) + config.gateway.read_memory_bytes_max
+
+
+def catch_up_bytes(config: Config) -> int:
+    """Return the amount of memory that a member needs to catch up with its peers, wherever its store is."""
+    return _PROCESSES_BYTES + _backlog_bytes(config)
+
+
+def _backlog_bytes(config: Config) -> int:
     raft = config.raft
-    backlog = 2 * raft.unstable_bytes_max + max(
-        raft.log_tail_bytes_max, 2 * raft.inflight_bytes_max
-    )
-    return backlog + config.gateway.read_memory_bytes_max
+    return 2 * raft.unstable_bytes_max + max(raft.log_tail_bytes_max, 2 * raft.inflight_bytes_max)
 
 
 def usable_space(tmpfs_bytes: int, index_bytes: int) -> int:

@@ -46,6 +46,11 @@ class Memory:
             levels = [root / each for each in (own, *own.parents)]
             self._groups += [(each, names) for each in levels if _text(each / names.limits[0])]
 
+    def limit_bytes(self) -> int:
+        """Return the most restrictive limit, or the machine's memory if that is smaller."""
+        machine = 1024 * _field(_text(self._meminfo), "MemTotal:") or sys.maxsize
+        return min([machine, *(_limit(group, names) for group, names in self._groups)])
+
     def machine_free_bytes(self) -> int:
         """Return the amount of memory available on the machine, ignoring any limits."""
         # MemAvailable omits ZFS's cache (the ARC), which shrinks on demand until it reaches its minimum size.
