@@ -13,6 +13,8 @@ from zetcd.gateway.transport.http.connection import HttpConnection, HttpShared, 
 
 #: Maximum amount of work per event loop iteration, measured in JSON fields. Each field takes about 1.5 µs.
 ITERATION_WORK_MAX: Final = 3_000
+#: A connection runs short jobs up to this much work before the next is served, so that they share a write.
+_CONNECTION_WORK_MAX: Final = 500
 #: Once a connection has this much pending output, its translation jobs are paused until the next event loop iteration.
 _OUTPUT_BYTES_MAX: Final = 256 * 1024
 
@@ -54,7 +56,7 @@ def work(shared: HttpShared, after: Callable[[HttpConnection, Exception | None],
             full.append(connection)
             continue
         try:
-            done += _step(connection)
+            done += _steps(connection)
         except Exception as error:
             after(connection, error)
             continue
@@ -65,6 +67,13 @@ def work(shared: HttpShared, after: Callable[[HttpConnection, Exception | None],
     for connection in full:
         wake(connection)
     shared.iteration_work = 0
+
+
+def _steps(connection: HttpConnection) -> int:
+    done = _step(connection)
+    while connection.backlog and connection.output_bytes and done < _CONNECTION_WORK_MAX:
+        done += _step(connection)
+    return done
 
 
 def _step(connection: HttpConnection) -> int:

@@ -3,11 +3,13 @@
 from __future__ import annotations
 
 from collections.abc import Iterator, Mapping
+from functools import lru_cache
 from http import HTTPStatus
 from typing import Final
 
 import h11
 import msgspec
+from google.protobuf.message import Message
 
 from zetcd.errors import Code
 from zetcd.gateway.transport.grpc import GrpcStatus
@@ -33,6 +35,8 @@ _SMALL_BYTES_MAX: Final = 256 * 1024
 #: A list of small keys is about this many times larger in JSON than in protobuf.
 _JSON_GROWTH: Final = 4
 _WAITING_WORK: Final = 20
+#: The number of recent stream messages whose JSON is kept. Each message has at most `STEP_BYTES`.
+_CACHED_LINES_MAX: Final = 256
 _REASONS: Final = {each.value: each.phrase for each in HTTPStatus} | {499: "Client Closed Request"}
 _STATUSES: Final[Mapping[Code, int]] = {
     Code.OK: 200,
@@ -182,11 +186,21 @@ def respond_to_call(connection: HttpConnection, exchange: Exchange, message: byt
         _respond_with(connection, exchange, _text_of(connection, exchange, message))
 
 
-def send_line(connection: HttpConnection, exchange: Exchange, message: bytes) -> None:
-    """Send one message of a streaming response. The message must be small."""
-    text = _text_of(connection, exchange, message)
+def send_line(connection: HttpConnection, exchange: Exchange, message: bytes) -> int:
+    """Send one message of a streaming response, and return the work that it took. The message must be small."""
+    assert exchange.binding is not None
+    line, work = _line_of(exchange.binding.response, message)
+    connection.shared.iteration_work += work
     _begin_line(connection, exchange)
-    _write_line(connection, b'{"result":' + text + b"}")
+    _write_line(connection, line)
+    return work
+
+
+@lru_cache(_CACHED_LINES_MAX)
+def _line_of(kind: type[Message], message: bytes) -> tuple[bytes, int]:
+    """Translate a message once for all watchers that receive it, and return its line and the estimated work."""
+    text = msgspec.json.encode(to_json(kind.FromString(message)))
+    return b'{"result":' + text + b"}", work_of(text)
 
 
 def _text_of(connection: HttpConnection, exchange: Exchange, message: bytes) -> bytes:
@@ -263,6 +277,9 @@ def respond_in_steps(connection: HttpConnection, exchange: Exchange, message: by
 def line_in_steps(connection: HttpConnection, exchange: Exchange, message: bytes) -> Job:
     """Incrementally translate and send one message of a streaming response."""
     assert exchange.binding is not None
+    if len(message) <= STEP_BYTES:
+        yield send_line(connection, exchange, message)
+        return
     opening = b'{"result":{'
     if len(message) <= _UNSPLIT_BYTES_MAX:
         chunks = [opening]
