@@ -85,6 +85,7 @@ OVERLAPPING = {
     f"{_REAL}/test_disasters.py::test_members_with_new_addresses_keep_every_write[two": (
         "tests/unit/core/membership/test_peer_table.py"
     ),
+    f"{_REAL}/test_backup_retention.py": "tests/compatibility/test_shared_archive.py",
     f"{_CASE}[a_quiet_watch": "tests/unit/runtime/test_listening.py",
     "tests/protocol/test_under_load.py": "tests/protocol/test_clients.py",
     f"{_CASE}[writes_and_snapshots": "tests/unit/runtime/peers/test_links.py",

@@ -2,10 +2,11 @@
 
 from __future__ import annotations
 
+import os
 import signal
 import subprocess
 import sys
-from collections.abc import Iterator
+from collections.abc import Iterator, Mapping
 from contextlib import contextmanager
 from pathlib import Path
 
@@ -27,12 +28,17 @@ def backup(*arguments: str | Path, code: int = 0) -> str:
 
 
 @contextmanager
-def archiving(node: Node, archive: Path, *options: str) -> Iterator[None]:
+def archiving(
+    node: Node, archive: Path, *options: str, environment: Mapping[str, str] | None = None
+) -> Iterator[None]:
     """Run ``zetcd backup run`` alongside a node. On exit, the command archives any remaining entries."""
     command = [sys.executable, "-m", "zetcd", "backup", "run", str(node.config_path)]
     with (node.directory / "archive.log").open("ab") as log:
         process = subprocess.Popen(
-            [*command, "--to", archive.as_uri(), "--every", "1", *options], stdout=log, stderr=log
+            [*command, "--to", archive.as_uri(), "--every", "1", *options],
+            stdout=log,
+            stderr=log,
+            env={**os.environ, **(environment or {})},
         )
         try:
             yield
