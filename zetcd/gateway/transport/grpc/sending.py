@@ -1,8 +1,10 @@
 """Sends responses and stream messages, and schedules streams subject to flow control.
 
 The fast path sends the headers, message and trailers together if they can all be sent immediately. All other output is
-queued per stream. `pump` serves the ready streams round-robin, sending one frame of at most 16 KiB from each, so a
-large list response delays a small event by no more than one frame.
+queued per stream. `pump` serves the ready streams round-robin, sending about 16 KiB from each, so a large list response
+delays a small event by no more than one frame.
+
+Two messages never share a DATA frame. gRPC allows that, but Erlang's eetcd decodes only one message for each frame.
 """
 
 from __future__ import annotations
@@ -36,7 +38,7 @@ _RESET_IDS_MAX: Final = 1024
 #: The largest message that gRPC clients accept (etcd: math.MaxInt32).
 MESSAGE_BYTES_MAX: Final = 2**31 - 1
 
-#: A DATA frame smaller than this increments `Connection.useful_count` only if it empties the queue.
+#: A DATA frame smaller than this increments `Connection.useful_count` only if it ends a message or the queue.
 _USEFUL_BYTES_MIN: Final = 1024
 
 #: The binary layout at the start of a response: the HEADERS frame, a DATA frame header and the gRPC message prefix.
@@ -245,11 +247,15 @@ def _queue_message(connection: Connection, stream: Stream, message: bytes) -> No
         stream.send_window -= size
         connection.send_window -= size
         connection.put(FRAME_HEADER.pack(size << 8, 0, stream.id) + prefix + message)
-    elif size <= connection.payload_bytes_max:
+        return
+    if size <= connection.payload_bytes_max:
         _enqueue(connection, stream, prefix + message)
     else:
         _enqueue(connection, stream, prefix)
         _enqueue(connection, stream, message)
+    if stream.message_ends is None:
+        stream.message_ends = deque()
+    stream.message_ends.append(stream.sent_bytes + stream.queued_bytes)
 
 
 def _enqueue(connection: Connection, stream: Stream, chunk: bytes) -> None:
@@ -290,7 +296,7 @@ def pump(connection: Connection) -> None:
     ):
         stream = ready.popleft()
         stream.is_scheduled = False
-        _send_frame(connection, stream)
+        _send_share(connection, stream)
         if stream.queued_bytes:
             schedule(connection, stream)
         elif stream.has_trailers:
@@ -312,14 +318,24 @@ def has_more(connection: Connection) -> bool:
     return bool(connection.ready) and connection.send_window > 0 and not connection.is_paused
 
 
-def _send_frame(connection: Connection, stream: Stream) -> None:
-    """Send one DATA frame from the stream's queue, combining small chunks."""
-    size = min(
+def _send_share(connection: Connection, stream: Stream) -> None:
+    """Send a stream's share of one round: a full frame, or small frames that add up to one."""
+    until = stream.sent_bytes + min(
         connection.payload_bytes_max,
         connection.send_window,
         stream.send_window,
         stream.queued_bytes,
     )
+    _send_frame(connection, stream, until - stream.sent_bytes)
+    while stream.message_ends and stream.message_ends[0] <= until:
+        _send_frame(connection, stream, until - stream.sent_bytes)
+
+
+def _send_frame(connection: Connection, stream: Stream, size: int) -> None:
+    """Send one DATA frame of ``size`` bytes from the stream's queue, or less if a message ends sooner."""
+    is_useful = size >= _USEFUL_BYTES_MIN or size == stream.queued_bytes
+    if stream.message_ends and stream.message_ends[0] <= stream.sent_bytes + size:
+        size, is_useful = stream.message_ends.popleft() - stream.sent_bytes, True
     assert size > 0
     payload = _take_queued(stream, size)
     connection.put(FRAME_HEADER.pack(size << 8, 0, stream.id))
@@ -330,7 +346,7 @@ def _send_frame(connection: Connection, stream: Stream) -> None:
     stream.sent_bytes += size
     connection.reading.consumed_bytes += size
     _count_queued(connection, stream, -size)
-    if size >= _USEFUL_BYTES_MIN or not stream.queued_bytes:
+    if is_useful:
         # Tiny frames are not counted, so a client cannot evade the flood limit with tiny window updates.
         connection.useful_count += 1
 
@@ -392,6 +408,7 @@ def drop_queue(connection: Connection, stream: Stream) -> None:
     """Discard a stream's queued output."""
     _count_queued(connection, stream, -stream.queued_bytes)
     stream.queue = None
+    stream.message_ends = None
     stream.sent_of_first = 0
     stream.part_left = 0
     if stream.is_scheduled:

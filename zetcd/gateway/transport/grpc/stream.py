@@ -35,6 +35,7 @@ class Stream:
         "is_remote_closed",
         "is_scheduled",
         "message_count",
+        "message_ends",
         "non_grpc_body",
         "only_message",
         "part_left",
@@ -87,6 +88,8 @@ class Stream:
         self.queued_bytes = 0
         #: The total number of bytes sent from the queue so far.
         self.sent_bytes = 0
+        #: The values of `sent_bytes` at which the queued messages end, except for a message that is sent in parts.
+        self.message_ends: deque[int] | None = None
         #: The number of bytes already sent from the first chunk in `queue`.
         self.sent_of_first = 0
         #: The number of bytes of the current message that have yet to be passed to `send_part`.

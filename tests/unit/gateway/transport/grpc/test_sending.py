@@ -184,14 +184,25 @@ def test_a_stalled_stream_holds_up_nobody() -> None:
         peer.open_window(0, 100_000)
 
 
-def test_small_messages_that_wait_share_frames() -> None:
+def test_messages_that_wait_never_share_a_frame() -> None:
     peer = Peer(settings=CLOSED)
     (token,) = opened(peer, 1)
-    for number in range(100):
-        peer.transport.send(token, b"%d" % number)
+    sizes = [3, 0, 20_000, 7, 16_000, 1]
+    for size in sizes:
+        peer.transport.send(token, bytes(size))
     peer.open_window(1, 100_000)
-    assert [frame.kind for frame in peer.take()] == [HEADERS, DATA]
-    assert peer.body(1) == b"".join(message(b"%d" % number) for number in range(100))
+    payloads = [frame.payload for frame in peer.take() if frame.kind == DATA]
+    assert [len(each) for each in payloads] == [8, 5, 16_384, 3_621, 12, 16_005, 6]
+    assert b"".join(payloads) == b"".join(message(bytes(size)) for size in sizes)
+
+
+def test_small_messages_get_as_many_bytes_of_a_round_as_a_list() -> None:
+    peer = Peer(settings=WIDE)
+    large, small = opened(peer, 1, 3)
+    peer.transport.send(large, bytes(20_000))
+    for _ in range(100):
+        peer.transport.send(small, b"event")
+    assert [frame.stream_id for frame in peer.take() if frame.kind == DATA] == [1, *[3] * 100, 1]
 
 
 def test_a_full_queue_says_so_and_when_there_is_room() -> None:
