@@ -84,11 +84,12 @@ def test_every_retained_second_is_restored(tmp_path: Path, is_mixed: bool) -> No
     place, key, record = tmp_path / "archive", tmp_path / "key", [Change(0, 0, {})]
     place.mkdir()
     options = ("--recipient", backup("key", key).strip(), "--keep", f"{KEEP_SECONDS}s")
-    options += ("--base-every", "4s")
     with Cluster(tmp_path / "nodes", extra=SETTINGS) as cluster, ExitStack() as stack:
         client = stack.enter_context(client_of(cluster, PATIENCE_SECONDS))
         for node, environment in zip(cluster.nodes, environments, strict=True):
-            stack.enter_context(archiving(node, place, *options, environment=environment))
+            # Version 0.7.0 can crash if a base backup falls due while it compares another member's segments.
+            bases = ("--base-every", "1h" if environment else "4s")
+            stack.enter_context(archiving(node, place, *options, *bases, environment=environment))
         for _ in range(3):
             write_until_replaced(client, record, place)
         stack.close()

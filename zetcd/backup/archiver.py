@@ -461,7 +461,9 @@ class Archiver:
             self._history = history
 
     def _write_due(self, now: float, *, is_last: bool) -> None:
-        committed, applied = self.committed, self.observation.applied
+        # A poll in the middle of a step can reveal further commits, which get their timestamps in the next step.
+        committed = min(self.committed, self._timestamps.last_index)
+        applied = self.observation.applied
         if committed > self.index:
             if self._waits_since is None:
                 self._waits_since = now

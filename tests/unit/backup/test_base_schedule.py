@@ -12,10 +12,12 @@ from pathlib import Path
 import pytest
 from msgspec.structs import replace
 
-from tests.unit.backup.archives import DAY, Troubled
+from tests.unit.backup import archives
+from tests.unit.backup.archives import DAY, Troubled, archive_of
 from tests.unit.backup.history import CLUSTER, History
 from tests.waiting import wait_until
 from zetcd.backup.archiver import Archiver
+from zetcd.backup.member_state import MemberObservation
 from zetcd.backup.repository import ArchiveKeys, StoredArchive
 from zetcd.backup.stores.object_store import StoredObject
 from zetcd.core.archive import schedule
@@ -178,3 +180,25 @@ def test_another_archiver_makes_up_for_a_failed_upload(members, tmp_path) -> Non
     assert members[0].bases.failure
     assert uploads(members, 200, 201) == [0, 0, 0]
     assert not members[0].bases.failure
+
+
+def test_an_entry_that_commits_as_a_base_backup_falls_due_awaits_its_timestamp(
+    tmp_path, history
+) -> None:
+    stored, earlier = archive_of(tmp_path / "archive"), []
+    history.records_commits = False
+
+    def poll() -> MemberObservation:
+        return earlier.pop() if earlier else history.seen()
+
+    archiver = Archiver(history.paths, stored, poll, seconds_max=0.0, base_seconds=DAY)
+    with closing(archiver), closing(History(tmp_path / "other")) as other:
+        archiver.check_archive()
+        # Comparing the other member's segment with the log polls the member for a second time.
+        archives.archive(other, stored)
+        earlier.append(history.seen())
+        history.add_entries(1)
+        archiver.step(2.0)
+        assert (archiver.index, archiver.committed, archiver.bases.requested_index) == (1, 2, 1)
+        archiver.step(3.0)
+        assert archiver.index == 2

@@ -46,6 +46,11 @@ class PendingTimestamps:
         self._leaderless_ms: int | None = None
         self._pending: list[Timestamp] = []
 
+    @property
+    def last_index(self) -> Index:
+        """The index of the last entry that has a timestamp."""
+        return self._index
+
     def record(
         self,
         wall_ms: int,
