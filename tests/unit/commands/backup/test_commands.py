@@ -254,3 +254,14 @@ def test_a_restore_names_its_exact_point_for_the_other_members(
     )
     assert "--to-entry cannot be used with" in restore("b", "--to-entry=5", "--to-mark=a").output
     assert f"{point} 5\n" in restore("b", *point.split(), "5").output
+
+
+@pytest.mark.parametrize("command", ["log", "verify"])
+def test_progress_stays_out_of_the_output(
+    archive: Path, command: str, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    quick = run(command, archive)
+    monkeypatch.setattr("zetcd.commands.backup.options._PROGRESS_SECONDS", 0.0)
+    slow = run(command, archive)
+    assert "entry 11" in slow.stderr
+    assert (slow.exit_code, slow.stdout) == (0, quick.stdout)
