@@ -3,6 +3,8 @@
 The benchmark writes a million keys with 1 KiB values to a single-member cluster and archives its log. It then restores
 and starts a new member as described in the manual. The reported memory usage is the memory allocated by the restore
 process, excluding memory-mapped files.
+
+With `--aged 1`, it instead times the commands on a tiny store whose archive has as many files as a busy week leaves.
 """
 
 from __future__ import annotations
@@ -12,10 +14,12 @@ import re
 import resource
 import subprocess
 import sys
+import tempfile
 import time
 from pathlib import Path
 from typing import Final
 
+from bench.aged_archive import Age, write_aged
 from bench.systems.zetcd import temporary_cluster
 from zetcd.client import Client, put
 
@@ -44,7 +48,7 @@ def run(*arguments: str | Path) -> str:
         time.sleep(0.05)
     assert process.returncode == 0, arguments
     seconds, cpu = time.monotonic() - begun, children_seconds() - used
-    return f"{seconds:.0f} s, {cpu:.0f} s of CPU, {most} MiB"
+    return f"{seconds:.1f} s, {cpu:.1f} s of CPU, {most} MiB"
 
 
 def children_seconds() -> float:
@@ -53,13 +57,33 @@ def children_seconds() -> float:
     return used.ru_utime + used.ru_stime
 
 
+def time_commands(age: Age) -> None:
+    """Print the cost of each command that reads an old archive without a running cluster."""
+    with tempfile.TemporaryDirectory(prefix="zetcd-bench-") as scratch:
+        archive, old = Path(scratch, "archive"), age.segments // 7
+        write_aged(archive, age)
+        for command in (
+            ("list",),
+            ("restore", f"--data-dir={scratch}/data", "--from"),
+            ("get", f"--to-revision={old}"),
+            ("log", f"--from-revision={age.segments - 10}"),
+            ("verify",),
+            ("prune", "--keep=167h", "--yes"),
+        ):
+            print(f"{command[0]}:", run("backup", *command, archive), flush=True)
+
+
 def main() -> int:
     """Run the benchmark and print the results."""
     parser = argparse.ArgumentParser(description=__doc__)
     parser.add_argument("--keys", type=int, default=1_000_000)
     parser.add_argument("--value-bytes", type=int, default=1024)
     parser.add_argument("--base-port", type=int, default=23_900)
+    parser.add_argument("--aged", type=float, default=0, help="weeks' worth of archived files")
     options = parser.parse_args()
+    if options.aged:
+        time_commands(Age().times(options.aged))
+        return 0
     cluster = temporary_cluster(options.base_port, members=1)
     cluster.change_configs(lambda text: f"quota-backend-bytes = {_QUOTA_BYTES}\n{text}")
     archive, home = cluster.directory.path / "archive", cluster.directory.path / "node0"

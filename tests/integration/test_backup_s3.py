@@ -8,28 +8,41 @@ from __future__ import annotations
 import json
 import os
 import random
+import re
+import select
 import signal
+import socket
+import socketserver
 import subprocess
+import threading
 import uuid
+from collections import Counter
 from collections.abc import Iterator
-from contextlib import closing
+from concurrent.futures import ThreadPoolExecutor
+from contextlib import closing, suppress
 from pathlib import Path
 
 import pytest
 
+from bench.aged_archive import Age, counting_log, write_aged
 from tests.integration.cluster import PATIENCE_SECONDS, wait_until
-from tests.ports import free_ports, is_free
+from tests.ports import free_base_port, free_ports, is_free
 from tests.unit.backup.archives import DAY, MONDAY, at, days_of, history_hash, ignored
 from tests.unit.backup.history import CLUSTER, History
 from tests.unit.commands.backup.command_line import run
+from tests.unit.setup.hosts import state, zetcd
 from zetcd.backup.archiver import Archiver
 from zetcd.backup.points import RestoreTarget
 from zetcd.backup.prune import prune
-from zetcd.backup.repository import StoredArchive
+from zetcd.backup.repository import ArchiveKeys, StoredArchive
+from zetcd.backup.stores.age_keys import encryptor_for
 from zetcd.backup.stores.opening import open_store
 from zetcd.core.archive.retention import Retention
+from zetcd.setup.host import Host
 
 WEED = os.environ.get("WEED", "")
+#: Set AGED=1 for as many files as a busy week leaves.
+AGE = Age().times(float(os.environ.get("AGED", "0.03")))
 pytestmark = [
     pytest.mark.integration,
     pytest.mark.skipif(not WEED, reason="needs SeaweedFS: make test-s3"),
@@ -176,3 +189,77 @@ def test_refusals_have_their_cause(url: str, monkeypatch: pytest.MonkeyPatch) ->
     assert "the bucket does not exist" in run("list", "s3://missing/prod").output
     monkeypatch.setenv("AWS_SECRET_ACCESS_KEY", "mistyped")
     assert "the credentials are invalid" in run("list", url).output
+
+
+@pytest.fixture
+def requests(url: str, endpoint: str, monkeypatch: pytest.MonkeyPatch) -> Iterator[Counter[str]]:  # noqa: ARG001 - sets the endpoint first
+    """Relay all connections to the server, and count the requests by kind."""
+    counts: Counter[str] = Counter()
+    address = "127.0.0.1", int(endpoint.rpartition(":")[2])
+
+    def relay(client: socket.socket, *_: object) -> None:
+        with suppress(ConnectionError), socket.create_connection(address) as server:
+            for each in (client, server):
+                each.setsockopt(socket.IPPROTO_TCP, socket.TCP_NODELAY, 1)
+            while data := (ready := select.select([client, server], [], [])[0][0]).recv(1 << 16):
+                if line := re.match(rb"([A-Z]+) (\S+) HTTP/1.1", data):
+                    counts["LIST" if b"list-type" in line[2] else line[1].decode()] += 1
+                (server if ready is client else client).sendall(data)
+
+    with socketserver.ThreadingTCPServer(("127.0.0.1", 0), relay) as proxy:
+        proxy.daemon_threads = True
+        threading.Thread(target=proxy.serve_forever, daemon=True).start()
+        monkeypatch.setenv("AWS_ENDPOINT_URL", f"http://127.0.0.1:{proxy.server_address[1]}")
+        yield counts
+        proxy.shutdown()
+
+
+def upload(root: Path, url: str) -> None:
+    store, files = open_store(url, "--to"), filter(Path.is_file, root.rglob("*"))
+    with ThreadPoolExecutor(8) as pool:
+        assert all(pool.map(lambda e: store.put(str(e.relative_to(root)), [e.read_bytes()]), files))
+
+
+def test_commands_on_an_old_archive_make_few_requests(url, requests, tmp_path) -> None:
+    place = "--address", "127.0.0.1", "--port", free_base_port(4)
+    assert zetcd("init", "--archive", url, "--dir", tmp_path / "a", *place).exit_code == 0
+    host = Host.of(tmp_path / "a")
+    secret, key = state(host)[0], f"--identity={host.recovery_file}"
+    recipients = (secret.archive.recipient,)
+    keys = ArchiveKeys(encryptor_for(recipients), recipients=recipients)
+    write_aged(tmp_path / "aged", AGE, secret.cluster_id, keys)
+    upload(tmp_path / "aged", url)
+    as_operator = "--bump-revision=1000", "--mark-compacted", "--above-archive"
+    for extra, *command in (
+        (AGE.bases, "backup", "list", url),
+        (0, "backup", "get", url, key, "--to-revision=400"),
+        (0, "backup", "export", url, tmp_path / "old.db", key, "--to-time=6 days ago"),
+        (0, "backup", "log", url, key, f"--from-revision={AGE.segments - 9}"),
+        (0, "backup", "mark", url, "old", "--to-revision=400"),
+        (0, "backup", "choose", url, f"{secret.cluster_id:016x}-{0:016x}"),
+        (0, "backup", "restore", "--from", url, key, f"--data-dir={tmp_path}/c", *as_operator),
+        (0, "init", "--restore", host.recovery_file, "--dir", tmp_path / "b", *place),
+        (AGE.segments // 6, "backup", "prune", url, "--keep=6d", "--yes"),
+        (2 * AGE.segments, "backup", "verify", url, key),
+    ):
+        requests.clear()
+        done = zetcd(*command)
+        print(*command[:2], dict(requests))
+        assert done.exit_code == 0, done.output
+        assert 0 < requests.total() < 300 + AGE.segments // 200 + extra
+
+
+def test_an_archiver_of_an_old_archive_makes_few_requests(url, requests, tmp_path) -> None:
+    write_aged(tmp_path / "aged", AGE)
+    upload(tmp_path / "aged", url)
+    stored = StoredArchive(open_store(url, "--to"), CLUSTER)
+    with closing(History(tmp_path / "member")) as history:
+        history.commit(counting_log(AGE.segments)[1:])
+        with closing(Archiver(history.paths, stored, history.seen, seconds_max=0.0)) as archiver:
+            history.add_entries(1)
+            for work in (lambda: archiver.step(1.0), archiver.check_archive):
+                requests.clear()
+                work()
+                print("archiver", dict(requests))
+                assert 0 < requests.total() < 40 + AGE.segments // 900
+            assert archiver.index == AGE.segments + 1

@@ -55,8 +55,8 @@ class MemoryStore:
     def size(self, name: str) -> int:
         return len(self.read(name, sys.maxsize))
 
-    def list_objects(self, prefix: str = "") -> list[StoredObject]:
-        found = sorted(self.objects.items())
+    def list_objects(self, prefix: str = "", start: str = "") -> list[StoredObject]:
+        found = sorted(each for each in self.objects.items() if each[0] > start)
         return [StoredObject(name, len(each)) for name, each in found if name.startswith(prefix)]
 
     def folders(self) -> list[str]:

@@ -32,10 +32,11 @@ from zetcd.backup.continuity import (
 )
 from zetcd.backup.join import SegmentMerger
 from zetcd.backup.lines import dispute_if_not_current, folder_for, has_forked
-from zetcd.backup.listing import ArchiveListing, list_archive
+from zetcd.backup.listing import ArchiveListing, list_ranges
 from zetcd.backup.member_state import MemberObservation
 from zetcd.backup.polls import Polls
 from zetcd.backup.repository import StoredArchive
+from zetcd.backup.survey import Survey, survey
 from zetcd.common.scalars import Index, Revision
 from zetcd.core.archive.committed import committed_index
 from zetcd.core.archive.cover import Contents, restore_chains
@@ -228,22 +229,37 @@ class Archiver:
 
     def _compare_new_segments(self, contents: Contents) -> None:
         """Raise `HistoryDiverged` if segments written by other archivers diverge from this log."""
-        new = tuple(e for e in contents.segments if (e.last, e.after) not in self._compared)
+        ends = self._comparable(contents)
+        unseen = ends - self._compared
+        new = tuple(each for each in contents.segments if (each.last, each.after) in unseen)
         with suppress(ArchiveAhead):
             if new:
                 compare(self.archive, Contents(new, ()), self._log_info()._replace(compared=0))
-            self._compared = {(each.last, each.after) for each in contents.segments}
+            self._compared |= unseen
+
+    def _comparable(self, contents: Contents) -> set[tuple[Index, str]]:
+        """Return the last index and final digest of each segment that does not end before the log begins."""
+        low = 0
+        # The archiver's own reader forgets the archived entries, which the member may still have.
+        with (
+            suppress(FileNotFoundError, DataDirMismatch, WalCorruption),
+            closing(LogTailer(OSFileSystem(), str(self.paths.wal_dir), 0)) as whole,
+        ):
+            low = whole.index.first_index
+        return {(each.last, each.after) for each in contents.segments if each.last >= low}
 
     def _begin(self) -> None:
         """Resume from the end of the archive, or start over with a base backup."""
         if self._history and not claim(self.archive, self._history):
             raise LogReplaced("the archive folder has been claimed by a different cluster history")
-        contents, facts = self.archive.contents(), self._log_info()
+        sizes = self.archive.sizes()
+        contents, facts = Contents.of(sizes), self._log_info()
         may_have_moved = self.index and has_forked(self.archive.lineages(), self._history)
         if may_have_moved and self._choose_archive(self.archive).name != self.archive.name:
             raise LogReplaced("this member's data is being archived in a different folder")
         compare(self.archive, contents, facts)
-        self._compared = {(each.last, each.after) for each in contents.segments}
+        self._compared = self._comparable(contents)
+        self._joiner.record_listing(contents.segments, sizes)
         # A forcibly recreated cluster gets a new folder, but still has the log from its previous history.
         is_expected = self.archive.is_later_history and not self.index
         if facts.was_archived and not is_expected and not any(restore_chains(contents)):
@@ -253,13 +269,13 @@ class Archiver:
                 "again. If the archive is not meant to be new, check its URL and its mount, and who removes its files"
             )
         repair(self.archive, self.paths.wal_dir)
-        last = self._end_of(self.archive.contents())
+        last = self._end_of(self.archive.recent_contents())
         if last is not None and last.parts and self.archive.keys.seal is None:
             raise ArchiveMismatch(
                 "the archive is encrypted: specify its public key with --recipient KEY"
             )
         self._done_bytes = 0
-        self.bases.refresh(self.archive.sizes())
+        self.bases.refresh(self.archive.recent_sizes())
         if self.bases.is_broken:
             self._log.error("a segment is missing in the archive; a new base backup follows")
         if last is not None and last.last + 1 >= self._tail.index.first_index:
@@ -357,7 +373,7 @@ class Archiver:
             self.bases.request_checkpoint(reason, self.index, now, seen)
         self.bases.step(now, self.index, seen, waits=self._waits_for_bases)
         if is_last:
-            self._compare_new_segments(self.archive.contents())
+            self._compare_new_segments(self.archive.recent_contents(self.index))
         else:
             self.join()
 
@@ -378,10 +394,13 @@ class Archiver:
         if polls:
             self._recorded_poll = polls[-1].number
 
-    def check_archive(self) -> ArchiveListing:
-        """List the archive and repair it if files are missing. Raises the same errors as `step`."""
+    def check_archive(self, listed: Survey | None = None) -> ArchiveListing:
+        """List the archive, unless it is already ``listed``, and repair it if files are missing.
+
+        Raises the same errors as `step`.
+        """
         with self._switch_on_divergence():
-            found = self._check_archive()
+            found = self._check_archive(listed or survey(self.archive, self.index))
         is_alive = self.observation.has_leader and self.observation.history == self._history
         disputed = dispute_if_not_current(self.archive) if is_alive else found.summary.is_disputed
         if disputed and not self._is_disputed:
@@ -404,22 +423,22 @@ class Archiver:
             )
         self._has_reported_denial = bool(self.archive.denial)
 
-    def _check_archive(self) -> ArchiveListing:
+    def _check_archive(self, listed: Survey) -> ArchiveListing:
         if self._history and not self.archive.is_later_history:
             later = self.archive.of_history(self._history)
             if later.records.history() is not None:
                 raise LogReplaced(
                     f"another member is archiving the same history to folder {later.name}"
                 )
-        sizes = self.archive.sizes()
-        self._compare_new_segments(Contents.of(sizes))
-        found = list_archive(self.archive, sizes)
-        reached = max((each.last_entry for each in found.restorable), default=0)
-        if reached < self.index and not self.bases.is_broken:
+        self._compared &= self._comparable(listed.contents)
+        self._compare_new_segments(listed.contents)
+        found = listed.listing
+        if listed.lacks_entries and not self.bases.is_broken:
             self._begin()
-            found = list_archive(self.archive)
+            found = list_ranges(self.archive)
         else:
-            self.bases.refresh(sizes)
+            self._joiner.record_listing(listed.contents.segments, listed.sizes)
+            self.bases.refresh(self.archive.recent_sizes())
         self._checks_for_others = True
         return found
 
@@ -494,7 +513,7 @@ class Archiver:
                     self._adopt(written)
                 else:
                     if written.last > self.log_end:
-                        self._compare_new_segments(self.archive.contents())
+                        self._compare_new_segments(self.archive.recent_contents(self.index))
                     return
         except FileNotFoundError:
             # The member has already released these entries from its log.
@@ -510,7 +529,7 @@ class Archiver:
         Members that started archiving from different checkpoints have different digests. Without this step, each of
         them would archive every entry.
         """
-        low, contents = self._tail.index.first_index, self.archive.contents()
+        low, contents = self._tail.index.first_index, self.archive.recent_contents(self.index)
         self._compare_new_segments(contents)
         for segment in contents.segments:
             if low <= segment.first <= self.index + 1 <= segment.last <= committed:

@@ -12,7 +12,7 @@ from contextlib import suppress
 from typing import NamedTuple
 
 from zetcd.backup.lines import has_forked, last_time
-from zetcd.backup.listing import list_archive, ranges_text
+from zetcd.backup.listing import list_ranges, ranges_text
 from zetcd.backup.repository import ArchiveKeys, StoredArchive
 from zetcd.backup.stores.object_store import ObjectStore
 from zetcd.client import Client
@@ -157,7 +157,7 @@ def highest_revision(found: list[NamedArchive], note: Callable[[str], None]) -> 
     """
     highest = 0
     for name, archive in found:
-        ranges = list_archive(archive).restorable
+        ranges = list_ranges(archive).restorable
         if ranges and not ranges[-1].last_revision:
             note(
                 f"the last revision of cluster {name} is unknown. Unless --bump-revision is greater than that "
@@ -201,7 +201,7 @@ def archive_of(
 
 def _overview(found: list[NamedArchive], prefix: str = "") -> str:
     """Return a one-line summary of each archive, sorted by when it was last updated."""
-    rows = [(list_archive(each.archive), each.name) for each in found]
+    rows = [(list_ranges(each.archive), each.name) for each in found]
     rows.sort(key=lambda row: max((each.last_time for each in row[0].restorable), default=""))
     lines = "".join(f"\n  {prefix}{name}  {ranges_text(contents)}" for contents, name in rows)
     return lines + ", most recently updated" * (len(found) > 1)

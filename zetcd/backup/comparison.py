@@ -11,7 +11,7 @@ from pathlib import Path
 
 from zetcd.backup.catalog import NamedArchive, exact_name
 from zetcd.backup.continuity import ArchiveAhead, HistoryDiverged, LogInfo, compare
-from zetcd.backup.listing import list_archive
+from zetcd.backup.listing import list_ranges
 from zetcd.backup.repository import StoredArchive
 from zetcd.errors import ZetcdError, cause_of
 from zetcd.offline.candidates import Candidate, Candidates
@@ -34,7 +34,7 @@ def archive_ends(
         # A bare cluster id would select another folder once old images have begun one.
         name = exact_name(archive)
         try:
-            listing, kinship = list_archive(archive), _kinship(archive, found, local)
+            listing, kinship = list_ranges(archive), _kinship(archive, found, local)
         except (ZetcdError, OSError) as error:
             note(f"the archive's folder {name}: {cause_of(error)}")
             continue

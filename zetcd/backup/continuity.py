@@ -259,7 +259,7 @@ def repair(archive: StoredArchive, wal_dir: Path) -> None:
     # If an adjacent segment is damaged, there is no digest to verify against, so a new base backup is required instead.
     with suppress(CorruptArchive):
         tried = None
-        while (contents := archive.contents()) != tried and is_broken(contents):
+        while (contents := archive.recent_contents()) != tried and is_broken(contents):
             tried = contents
             _fill(archive, contents, wal_dir)
 

@@ -9,6 +9,7 @@ from __future__ import annotations
 
 import sys
 from collections import deque
+from collections.abc import Mapping, Sequence
 from typing import Final
 
 import structlog
@@ -32,6 +33,8 @@ from zetcd.messages.raft import LogEntry
 #: reaches this limit.
 _CONTENT_BYTES_MAX: Final = 32 * 1024 * 1024
 
+_Job = CoveringSegment | tuple[SegmentName, ...]
+
 
 class SegmentMerger:
     """Merges segments whenever enough new ones have accumulated."""
@@ -46,7 +49,9 @@ class SegmentMerger:
         self._archive = archive
         self._kept = kept
         self._new = kept
-        self._jobs: deque[CoveringSegment | tuple[SegmentName, ...]] = deque()
+        self._jobs: deque[_Job] = deque()
+        #: The work found by the last complete listing. A scan lists only the end of the log.
+        self._backlog: list[_Job] = []
         #: Segments that cannot be merged.
         self._skipped: set[SegmentName] = set()
         self._log: structlog.stdlib.BoundLogger = structlog.get_logger()
@@ -77,14 +82,24 @@ class SegmentMerger:
             self._log.warning("postponed merging small segments", error=str(error))
         return bool(self._jobs)
 
+    def record_listing(self, segments: Sequence[SegmentName], sizes: Mapping[str, int]) -> None:
+        """Note the work that a complete listing reveals, so that the next scan includes it."""
+        self._backlog = [] if self._jobs else self._plan(segments, sizes)
+
     def _scan(self) -> None:
         self._new = 0
-        sizes = self._archive.sizes()
+        sizes = self._archive.recent_sizes()
         segments = Contents.of(sizes).segments
-        sizes |= {str(each): sys.maxsize for each in self._skipped}
+        backlog, self._backlog = self._backlog, []
+        # Plans from different listings would group the same segments differently, so only one of them is used.
+        has_older = any(job[0] < first for job in backlog for first in segments[:1])
+        self._jobs.extend(backlog if has_older else self._plan(segments, sizes))
+
+    def _plan(self, segments: Sequence[SegmentName], sizes: Mapping[str, int]) -> list[_Job]:
+        if self._skipped:
+            sizes = {**sizes, **{str(each): sys.maxsize for each in self._skipped}}
         found = plan(segments, sizes, self._kept)
-        self._jobs.extend(each for each in found.covered if each.outer not in self._skipped)
-        self._jobs.extend(found.groups)
+        return [*(e for e in found.covered if e.outer not in self._skipped), *found.groups]
 
     def _remove(self, job: CoveringSegment) -> None:
         """Verify a merged segment, then remove the segments that it replaces."""

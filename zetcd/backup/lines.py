@@ -135,7 +135,7 @@ def dispute_if_not_current(folder: StoredArchive) -> bool:
 
 def last_time(folder: StoredArchive) -> int:
     """Return the time of a folder's latest change as Unix time in milliseconds, or 0 if unknown."""
-    contents = folder.contents()
+    contents = folder.recent_contents()
     return folder.time_of(contents.newest.last, contents) if contents.newest else 0
 
 

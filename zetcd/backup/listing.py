@@ -2,8 +2,10 @@
 
 from __future__ import annotations
 
+from bisect import bisect_left, bisect_right
 from collections.abc import Iterable, Iterator, Mapping, Sequence
 from itertools import dropwhile
+from operator import attrgetter
 
 import msgspec
 
@@ -95,14 +97,31 @@ def list_archive(
     """
     sizes = archive.sizes() if sizes is None else sizes
     contents = Contents.of(sizes)
-    manifests, record = archive.records.manifests(contents.bases), archive.records.history()
+    manifests = archive.records.manifests(contents.bases)
+    periods = archive.records.periods(sizes)
+    found = describe(archive, sizes, contents)
+    ranges = [RestorableRange(each.first_entry, each.last_entry) for each in found.restorable]
+    keys = _keys(contents, ranges, manifests, periods)
+    return msgspec.structs.replace(found, name=name or archive.name, keys=keys)
+
+
+def list_ranges(archive: StoredArchive) -> ArchiveListing:
+    """Like `list_archive`, but omit the required keys, which cost a request for every base backup."""
+    sizes = archive.sizes()
+    return describe(archive, sizes, Contents.of(sizes))
+
+
+def describe(
+    archive: StoredArchive, sizes: Mapping[str, int], contents: Contents
+) -> ArchiveListing:
+    """Summarize the listed objects, except for the keys that they require."""
+    record = archive.records.history()
     damage: list[str] = []
     if has_hole := is_broken(contents):
         damage.append("a segment is missing, so later changes cannot be restored")
-    restorable = tuple(_restorable(archive, contents, span, damage) for span in spans(contents))
+    restorable = tuple(_restorable(archive, part, span, damage) for span, part in _parts(contents))
     begin = restorable[-1].first_time if restorable and not has_hole else ""
     gaps = len(_ranges(restorable)[1:]) + has_hole
-    keys = _keys(contents, manifests, archive.records.periods(sizes))
     return ArchiveListing(
         f"{archive.cluster_id:016x}",
         sum(sizes.values()),
@@ -121,9 +140,8 @@ def list_archive(
             folder=archive.name,
             is_disputed=is_disputed(archive.lineages()),
         ),
-        name or archive.name,
+        archive.name,
         record.history_id if record else "",
-        keys,
     )
 
 
@@ -132,10 +150,21 @@ def _ranges(restorable: Sequence[RestorablePeriod]) -> list[RestorablePeriod]:
     return list(dropwhile(lambda each: each.is_one_point, restorable))
 
 
+def _parts(contents: Contents) -> Iterator[tuple[RestorableRange, Contents]]:
+    """Yield each restorable span with its base backups and the segments that end in it."""
+    last, index = attrgetter("last"), attrgetter("index")
+    ends, bases = sorted(contents.segments, key=last), contents.bases
+    for span in spans(contents):
+        low, high = span
+        segments = ends[bisect_left(ends, low, key=last) : bisect_right(ends, high, key=last)]
+        inside = bases[bisect_left(bases, low, key=index) : bisect_right(bases, high, key=index)]
+        yield span, Contents(tuple(sorted(segments)), inside)
+
+
 def _restorable(
     archive: StoredArchive, contents: Contents, span: RestorableRange, damage: list[str]
 ) -> RestorablePeriod:
-    """Describe a restorable span of the archive, and add any unreadable files to ``damage``."""
+    """Describe a restorable span from its own ``contents``, and add any unreadable files to ``damage``."""
 
     def timestamps_of(segments: Iterable[SegmentName]) -> Iterator[tuple[Timestamp, ...]]:
         for segment in segments:
@@ -150,7 +179,7 @@ def _restorable(
     base = next((each for each in contents.bases if each.index == span.first), None)
     manifest = None if base is None else archive.records.manifest(base)
     begin = _first_revision(archive, base, manifest, damage)
-    inside = [each for each in contents.segments if span.first <= each.last <= span.last]
+    inside = contents.segments
     times = (
         e.wall_ms
         for timestamps in timestamps_of(inside)
@@ -184,11 +213,13 @@ def _first_revision(
 
 
 def _keys(
-    contents: Contents, manifests: Mapping[BaseName, Manifest], periods: Sequence[KeyPeriod]
+    contents: Contents,
+    ranges: Sequence[RestorableRange],
+    manifests: Mapping[BaseName, Manifest],
+    periods: Sequence[KeyPeriod],
 ) -> tuple[RequiredKeys, ...]:
     """Return the required encryption keys at each point where they change."""
     starts: dict[Index, tuple[Revision, KeySet | None]] = {}
-    ranges = spans(contents)
     if ranges and ranges[0].first == 0:
         starts[0] = (1, KeySet())
     for base in sorted(
@@ -199,11 +230,12 @@ def _keys(
     points = {each.first: each.revision + 1 for each in periods}
     points |= {index: revision for index, (revision, _) in starts.items()}
     found: list[RequiredKeys] = []
+    start = 0
     for index in sorted(points):
-        span = next((each for each in ranges if each.first <= index <= each.last), None)
-        if span is None:
+        at = bisect_left(ranges, index, key=attrgetter("last"))
+        if at == len(ranges) or index < ranges[at].first:
             continue
-        start = max(each for each in starts if each <= index)
+        span, start = ranges[at], index if index in starts else start
         # A base backup also covers the entries that directly follow it.
         until = min(index + 1, span.last) if index == start else index
         needed = needed_keys(start, starts[start][1], periods, until)

@@ -1,14 +1,15 @@
 """Maintenance tasks for ``zetcd backup run``: listings, trial restores, pruning and status reports.
 
 Trial restores and pruning run one at a time in a separate thread, so they do not delay the archiving of new changes. If
-trial restores are enabled, nothing is pruned until one has passed.
+trial restores are enabled, nothing is pruned until one has passed. Listings have a thread of their own, but only the
+archiving loop acts on their results.
 """
 
 from __future__ import annotations
 
 import time
 from collections.abc import Callable
-from concurrent.futures import Future, ThreadPoolExecutor
+from concurrent.futures import Future, ThreadPoolExecutor, wait
 from pathlib import Path
 from threading import Event
 from typing import Final
@@ -20,6 +21,7 @@ from zetcd.backup.archiver import Archiver, LogReplaced
 from zetcd.backup.base_schedule import with_jitter
 from zetcd.backup.prove import prove_with_checkpoint
 from zetcd.backup.prune import prune
+from zetcd.backup.survey import Survey, survey
 from zetcd.common.scalars import Index
 from zetcd.core.archive.retention import Retention
 from zetcd.core.archive.summary import ArchiveSummary
@@ -32,6 +34,10 @@ from zetcd.runtime.processes.process import trim_heap
 #: The interval between full archive listings. Large archives are listed less often.
 _LISTING_SECONDS: Final = 60.0
 _LISTING_SECONDS_PER_SEGMENT: Final = 0.05
+#: How long a step waits for a listing, so that the result for a small archive is reported at once.
+_LISTING_WAIT_SECONDS: Final = 0.2
+#: An archive with up to this many segments is also listed and pruned after each base backup.
+_SMALL_SEGMENTS_MAX: Final = 1000
 #: The maximum clock skew between members before a warning is logged.
 _CLOCK_SECONDS_MAX: Final = 60.0
 #: The maximum interval between pruning runs. This is also the maximum delay before a failed trial restore is retried.
@@ -69,7 +75,9 @@ class ArchiveMaintenance:
         self._scratch = scratch
         self._destination = destination
         self._every_seconds = every_seconds
-        self._thread = ThreadPoolExecutor(1)
+        self._threads = ThreadPoolExecutor(2)
+        self._listing: Future[Survey] | None = None
+        self._is_small = True
         self._stop = Event()
         self._running: tuple[str, Future[None]] | None = None
         #: The error from each task whose most recent attempt failed.
@@ -97,12 +105,13 @@ class ArchiveMaintenance:
         """
         self._watch_clock(now)
         if archiver.bases.written_count != self._bases_seen:
-            self._bases_seen, self._list_at = archiver.bases.written_count, 0.0
-            self._prune_at = 0.0
+            self._bases_seen = archiver.bases.written_count
+            if self._is_small or not (self._summary and self._summary.window_start):
+                self._list_at = self._prune_at = 0.0
         while True:
             self._collect(waits=waits)
-            if now >= self._list_at:
-                self._check_archive(archiver, now)
+            if not self._list_if_due(archiver, now, waits=waits):
+                break
             if self._running is not None or not self._begin_task(archiver, now) or not waits:
                 break
         self._publish(archiver)
@@ -131,12 +140,25 @@ class ArchiveMaintenance:
                 seconds=round(jump),
             )
 
-    def _check_archive(self, archiver: Archiver, now: float) -> None:
-        self._list_at = now + _LISTING_SECONDS
-        # The C library retains the buffers that uploads and merges have freed, so the process would slowly grow.
-        trim_heap()
+    def _list_if_due(self, archiver: Archiver, now: float, *, waits: bool) -> bool:
+        """Start or finish a listing, and return whether none is in progress."""
+        # Pruning holds a listing of its own, and would make this one outdated.
+        is_pruning = self._running is not None and self._running[0] == _PRUNE
+        if self._listing is None and now >= self._list_at and not is_pruning:
+            self._list_at = now + _LISTING_SECONDS
+            self._listing = self._threads.submit(survey, archiver.archive, archiver.index)
+        if self._listing and wait([self._listing], None if waits else _LISTING_WAIT_SECONDS).done:
+            try:
+                self._check_archive(archiver, self._listing)
+            finally:
+                self._listing = None
+            # The C library retains the buffers that uploads and merges have freed, so the process would slowly grow.
+            trim_heap()
+        return self._listing is None
+
+    def _check_archive(self, archiver: Archiver, listing: Future[Survey]) -> None:
         try:
-            found, check = archiver.check_archive(), self._why_unrestorable
+            found, check = archiver.check_archive(listing.result()), self._why_unrestorable
             unrestorable = check(archiver.archive.cluster_id) if check else ""
         except LogReplaced:
             raise
@@ -148,7 +170,10 @@ class ArchiveMaintenance:
         self._summary = replace(
             found.summary, gaps=found.summary.gaps + archiver.losses, unrestorable=unrestorable
         )
-        self._list_at += found.pieces * _LISTING_SECONDS_PER_SEGMENT
+        self._is_small = found.pieces <= _SMALL_SEGMENTS_MAX
+        # A task that ended during the listing has asked for another one.
+        if self._list_at:
+            self._list_at += found.pieces * _LISTING_SECONDS_PER_SEGMENT
         last = found.restorable[-1].last_time if found.restorable else ""
         if last and parse_time(last, "") / 1000 > time.time() + _CLOCK_SECONDS_MAX:
             self._log.warning("the archive's time is ahead of this clock", archive_time=last)
@@ -196,7 +221,7 @@ class ArchiveMaintenance:
         return True
 
     def _submit(self, task: str, work: Callable[[], None]) -> None:
-        self._running = task, self._thread.submit(work)
+        self._running = task, self._threads.submit(work)
 
     def _progress(self, _: Index) -> None:
         if self._stop.is_set():
@@ -252,4 +277,4 @@ class ArchiveMaintenance:
     def close(self) -> None:
         """Cancel any task in progress."""
         self._stop.set()
-        self._thread.shutdown()
+        self._threads.shutdown()

@@ -5,7 +5,7 @@ from __future__ import annotations
 import time
 from typing import Final
 
-from zetcd.backup.listing import list_archive
+from zetcd.backup.listing import list_ranges
 from zetcd.backup.repository import StoredArchive
 from zetcd.client import Client
 from zetcd.common.scalars import Index, Revision
@@ -52,5 +52,6 @@ def is_archived(archive: StoredArchive, point: NamedPoint, seconds: float) -> bo
 
 def _has(archive: StoredArchive, point: NamedPoint) -> bool:
     if point.index:
-        return any(each.first <= point.index <= each.last for each in spans(archive.contents()))
-    return any(each.has(point) for each in list_archive(archive).restorable)
+        ranges = spans(archive.recent_contents(point.index))
+        return any(each.first <= point.index <= each.last for each in ranges)
+    return any(each.has(point) for each in list_ranges(archive).restorable)

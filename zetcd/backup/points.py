@@ -17,10 +17,10 @@ from zetcd.core.archive.cover import (
     restore_chains,
     spans,
 )
-from zetcd.core.archive.object_names import SegmentName
+from zetcd.core.archive.object_names import BaseName, SegmentName
 from zetcd.core.archive.segment import Timestamp
 from zetcd.core.archive.times import time_text
-from zetcd.errors import CorruptArchive, NotArchived
+from zetcd.errors import ArchiveMismatch, CorruptArchive, NotArchived
 
 #: Warn the user if the requested time is more than this long after the last successful poll. Polls run once per second.
 _POLL_GAP_MS_MAX: Final = 3000
@@ -57,14 +57,17 @@ class RestorePoint:
         return f"at-{self.index}" if self.revision is None else f"revision-{self.revision}"
 
 
-def find(archive: StoredArchive, target: RestoreTarget) -> RestorePoint:
-    """Resolve a target to a restore point in the archive.
+def find(
+    archive: StoredArchive, target: RestoreTarget, contents: Contents | None = None
+) -> RestorePoint:
+    """Resolve a target to a restore point in the archive. Pass ``contents`` to reuse a complete listing.
 
     Raises:
         NotArchived: the target is not in the archive. The error message lists what can be restored.
         CorruptArchive, ArchiveMismatch: the archive is unusable.
     """
-    contents = archive.contents()
+    if contents is None:
+        contents = archive.recent_contents() if target == RestoreTarget() else archive.contents()
     if target.revision is not None:
         return _at_revision(archive, contents, target.revision, target.index)
     if target.wall_ms is not None:
@@ -87,7 +90,7 @@ def _at_revision(
     archive: StoredArchive, contents: Contents, revision: Revision, index: Index
 ) -> RestorePoint:
     first, damage = 0, None
-    for route in restore_chains(contents):
+    for route in restore_chains(_without_later_bases(archive, contents, revision)):
         try:
             # An empty store is at revision 1.
             first = 1 if route.base is None else archive.revision_of(route.base)
@@ -111,6 +114,22 @@ def _at_revision(
             f"the mark predates the start of the archive; try --to-revision {revision}"
         )
     raise NotArchived(f"revision {revision} is too old: the archive begins at revision {first}")
+
+
+def _without_later_bases(
+    archive: StoredArchive, contents: Contents, revision: Revision
+) -> Contents:
+    """Find a base backup that is just beyond ``revision`` by binary search, and omit the later ones."""
+
+    def revision_of(base: BaseName) -> Revision:
+        try:
+            return archive.revision_of(base)
+        except (CorruptArchive, ArchiveMismatch, FileNotFoundError):
+            # An unreadable base backup rules out none of the later ones.
+            return 0
+
+    end = bisect_right(contents.bases, revision, key=revision_of) + 1
+    return contents._replace(bases=contents.bases[:end])
 
 
 def _at_time(archive: StoredArchive, contents: Contents, wall_ms: int) -> RestorePoint:

@@ -90,7 +90,8 @@ def _expired_files(archive: StoredArchive, contents: Contents, cutoff_ms: int) -
     if len(contents.bases) < BASES_KEPT or cutoff_ms < 0:
         return Contents((), ())
     try:
-        return expired_objects(contents, find(archive, RestoreTarget(wall_ms=cutoff_ms)).index)
+        cutoff = find(archive, RestoreTarget(wall_ms=cutoff_ms), contents)
+        return expired_objects(contents, cutoff.index)
     except NotArchived:
         # The cutoff time is before the start of the archive or falls within a gap.
         return Contents((), ())

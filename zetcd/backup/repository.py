@@ -18,11 +18,11 @@ import structlog
 
 from zetcd.backup.member_files import disk_keys_of
 from zetcd.backup.records import Records
-from zetcd.backup.stores.object_store import ObjectStore, StoredFile
+from zetcd.backup.stores.object_store import ObjectStore, StoredFile, StoredObject
 from zetcd.common.keys.encryption import EncryptionKeys
 from zetcd.common.scalars import Index, Revision
-from zetcd.core.archive.cover import Contents, RestoreChain, path_from
-from zetcd.core.archive.joining import joined_parts
+from zetcd.core.archive.cover import Contents, RestoreChain, is_broken, path_from
+from zetcd.core.archive.joining import SEGMENTS_KEPT, joined_parts
 from zetcd.core.archive.lines import FOLDER as LINES_FOLDER
 from zetcd.core.archive.lines import Lineage, likely_suffixes, lineage_of
 from zetcd.core.archive.manifests import KeySet, Manifest, manifest_name
@@ -70,6 +70,10 @@ from zetcd.runtime.lmdb.checkpoint import store_factory
 #: The number of bytes of a base backup to read per request.
 _READ_BYTES: Final = 4 * 1024 * 1024
 _CHECK_NAME: Final = "write-check"
+#: A listing of the log's end first goes back this many base backups, and then that many times as far again.
+_BASES_BACK: Final = 4
+#: Such a listing must include the segments that are unmerged, due to be merged, and due to be removed after a merge.
+_SEGMENTS_BACK: Final = 3 * SEGMENTS_KEPT + 2
 
 
 class SealedFile:
@@ -213,8 +217,34 @@ class StoredArchive:
 
     def sizes(self, prefix: str = "") -> dict[str, int]:
         """Return the size of each object under ``prefix``, keyed by its name relative to the cluster's folder."""
-        listed = self._store.list_objects(self._folder + prefix)
-        return {each.name.removeprefix(self._folder): each.size for each in listed}
+        return self._by_name(self._store.list_objects(self._folder + prefix))
+
+    def _by_name(self, listed: list[StoredObject]) -> dict[str, int]:
+        """Move a listing into a dictionary, so that a long one is never in memory twice."""
+        listed.reverse()
+        taken = (listed.pop() for _ in range(len(listed)))
+        return {each.name.removeprefix(self._folder): each.size for each in taken}
+
+    def recent_sizes(self, index: Index | None = None) -> dict[str, int]:
+        """Like `sizes`, but for callers that need only the base backups, the key periods and the end of the log.
+
+        The segments begin well before the last base backup at or before ``index``. If the archive is short or its
+        end cannot be restored, everything is listed.
+        """
+        bases, back = self.sizes("base/"), _BASES_BACK
+        starts = [e.index for e in Contents.of(bases).bases if index is None or e.index <= index]
+        while back < len(starts):
+            start = self._folder + names_from(starts[-back])
+            sizes = bases | self._by_name(self._store.list_objects(f"{self._folder}log/", start))
+            contents = Contents.of(sizes)
+            if sum(each.first <= starts[-1] for each in contents.segments) >= _SEGMENTS_BACK:
+                return self.sizes() if is_broken(contents) else sizes | self.sizes("keys/")
+            back *= _BASES_BACK
+        return self.sizes()
+
+    def recent_contents(self, index: Index | None = None) -> Contents:
+        """List the base backups and the segments of `recent_sizes`."""
+        return Contents.of(self.recent_sizes(index))
 
     def contents(self) -> Contents:
         """List the current base backups and segments."""
@@ -262,22 +292,23 @@ class StoredArchive:
         """Return a segment's description and still-encrypted entries. Raises the same errors as `verify_segment`."""
         return decode_body(self._content(name), name, self.cluster_id)
 
-    def segments(self, route: RestoreChain) -> Iterator[ArchiveSegment]:
+    def segments(self, route: RestoreChain, last: Index | None = None) -> Iterator[ArchiveSegment]:
         """Yield the segments in ``route``, verifying that each one is intact and contiguous with the previous one.
+
+        Nothing is read beyond the segment that contains the entry ``last``.
 
         Raises:
             CorruptArchive, ArchiveMismatch: one of the segments is unusable.
         """
         before: ArchiveSegment | None = None
-        waiting = deque(route.segments)
-        while waiting:
+        waiting, at = deque(route.segments), route.first
+        while waiting and (last is None or at < last):
             name = waiting.popleft()
             try:
                 segment = self.segment(name)
             except FileNotFoundError:
                 # The segment has been merged into a larger one since it was listed.
-                at = route.first if before is None else before.description.last
-                now = path_from(self.contents().segments, at)
+                now = path_from(self.recent_contents(at).segments, at)
                 if not now or name in now:
                     raise
                 waiting = deque(each for each in now if each.first <= route.last)
@@ -287,7 +318,7 @@ class StoredArchive:
             if before is None and route.base is not None:
                 _check_base(route.base, segment)
             yield segment
-            before = segment
+            before, at = segment, name.last
 
     def info(self, base: BaseName) -> CheckpointInfo:
         """Return a base backup's metadata without reading its tables.
@@ -539,7 +570,7 @@ class StoredArchive:
             CorruptCheckpoint: the checkpoint is damaged.
             OSError: the object store rejected the upload, the member removed the checkpoint, or ``stop`` was set.
         """
-        info, contents = files.info(name), self.contents()
+        info, contents = files.info(name), self.recent_contents(name.index)
         base, revision = self._name_for(info, contents), info.description.revision
         # Read the keys first, because the member may remove the checkpoint during the upload.
         keys = KeySet(disk_keys_of(files, name), self.keys.recipients)

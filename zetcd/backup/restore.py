@@ -85,7 +85,7 @@ def replay_to_point(
     """Rebuild the store as of a restore point, in an empty directory. Raises the same errors as `restore`."""
     route, replay = begin_restore(archive, point, directory, progress)
     try:
-        groups = (segment.entries for segment in archive.segments(route))
+        groups = (segment.entries for segment in archive.segments(route, point.index))
         with annotate_last_good(replay, point.revision):
             is_whole = replay.advance(groups, point.index, progress)
             _check_end(replay, point, is_whole=is_whole)

@@ -53,13 +53,13 @@ class History:
         )
         self.checkpoints = CheckpointFiles(OSFileSystem(), str(self.paths.checkpoint_dir), CLUSTER)
         self.checkpoints.prepare()
-        self._write(bootstrap_entries([Member(1, "one", ("tcp://127.0.0.1:2380",))]))
+        self.commit(bootstrap_entries([Member(1, "one", ("tcp://127.0.0.1:2380",))]))
 
     @property
     def revision(self) -> int:
         return self.applier.state.current_revision
 
-    def _write(self, entries: Sequence[LogEntry]) -> None:
+    def commit(self, entries: Sequence[LogEntry]) -> None:
         last = entries[-1]
         self.applier.apply_entries(entries, now=0.0)
         state = HardState(last.term, 1, last.index - (not self.records_commits))
@@ -83,7 +83,7 @@ class History:
         """Commit the given requests as a single log entry."""
         batch = ProposalBatch(Origin(1, ActorRole.GATEWAY, 0, 1), 1, requests, is_internal=True)
         index = self.storage.last_index + 1
-        self._write([LogEntry(EntryType.NORMAL, 2, index, encode(batch))])
+        self.commit([LogEntry(EntryType.NORMAL, 2, index, encode(batch))])
 
     def add_entries(self, entries: int) -> None:
         """Commit random entries."""

@@ -35,9 +35,9 @@ class Listed(Troubled):
         super().__init__(root)
         self.prefixes: list[str] = []
 
-    def list_objects(self, prefix: str = "") -> list[StoredObject]:
+    def list_objects(self, prefix: str = "", start: str = "") -> list[StoredObject]:
         self.prefixes.append(prefix.partition("/")[2])
-        return super().list_objects(prefix)
+        return super().list_objects(prefix, start)
 
 
 class Member:

@@ -302,15 +302,19 @@ class CloudStore:
         with self._translate_errors(is_of_object=True):
             return self._send(lambda store: store.head(name))["size"]
 
-    def list_objects(self, prefix: str = "") -> list[StoredObject]:
+    def list_objects(self, prefix: str = "", start: str = "") -> list[StoredObject]:
         # obstore can only list entire folders. The listing is sorted, so use an offset to skip the names that sort
-        # before the prefix.
+        # before the prefix, and stop at the first page that goes past it.
         folder, _, beginning = prefix.rpartition("/")
-        offset = prefix if beginning else None
+        offset = max(prefix if beginning else "", start) or None
 
         def list_folder(store: LibraryStore) -> list[StoredObject]:
-            chunks = obstore.list(store, folder or None, offset=offset, chunk_size=1000)
-            return [StoredObject(each["path"], each["size"]) for chunk in chunks for each in chunk]
+            found: list[StoredObject] = []
+            for chunk in obstore.list(store, folder or None, offset=offset, chunk_size=1000):
+                found += (StoredObject(each["path"], each["size"]) for each in chunk)
+                if found and found[-1].name[: len(prefix)] > prefix:
+                    break
+            return found
 
         with self._translate_errors():
             found = self._send(list_folder)

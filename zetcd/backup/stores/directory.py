@@ -132,18 +132,23 @@ class DirectoryStore:
         return (self._root / name).stat().st_size
 
     @_explaining_denial()
-    def list_objects(self, prefix: str = "") -> list[StoredObject]:
+    def list_objects(self, prefix: str = "", start: str = "") -> list[StoredObject]:
         self._require_disk(prefix)
-        folder = self._root / prefix.rpartition("/")[0]
-        found = []
-        for directory, _, names in os.walk(folder, onerror=_raise):
-            place = Path(directory).relative_to(self._root)
-            for each in names:
-                name = str(place / each)
-                if name.startswith(prefix) and not each.endswith(_PARTIAL_SUFFIX):
+        folder, slash, _ = prefix.rpartition("/")
+        return sorted(self._objects_in(folder + slash, prefix, start))
+
+    def _objects_in(self, folder: str, prefix: str, start: str) -> Iterator[StoredObject]:
+        """Yield the matching objects below ``folder``. A missing directory is treated as empty."""
+        with suppress(FileNotFoundError), os.scandir(self._root / folder) as entries:
+            for entry in entries:
+                name = folder + entry.name
+                if not name.startswith(prefix) or name.endswith(_PARTIAL_SUFFIX):
+                    continue
+                if entry.is_dir(follow_symlinks=False):
+                    yield from self._objects_in(f"{name}/", prefix, start)
+                elif name > start and not entry.is_dir():
                     with suppress(FileNotFoundError):
-                        found.append(StoredObject(name, (self._root / name).stat().st_size))
-        return sorted(found)
+                        yield StoredObject(name, entry.stat().st_size)
 
     @_explaining_denial()
     def folders(self) -> list[str]:
@@ -161,12 +166,6 @@ class DirectoryStore:
             with suppress(FileNotFoundError):
                 if path.stat().st_mtime < time.time() - _LEFTOVER_SECONDS:
                     path.unlink()
-
-
-def _raise(error: OSError) -> None:
-    """Re-raise the error unless it is caused by a missing directory, which is treated as empty."""
-    if not isinstance(error, FileNotFoundError):
-        raise error
 
 
 def _write(path: Path, parts: Iterable[bytes]) -> None:

@@ -50,8 +50,8 @@ class ObjectStore(Protocol):
         """
         ...
 
-    def list_objects(self, prefix: str = "") -> list[StoredObject]:
-        """Return the objects whose names begin with ``prefix``, sorted by name."""
+    def list_objects(self, prefix: str = "", start: str = "") -> list[StoredObject]:
+        """Return the objects whose names begin with ``prefix`` and sort after ``start``, sorted by name."""
         ...
 
     def folders(self) -> list[str]:

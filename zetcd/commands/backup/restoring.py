@@ -368,7 +368,7 @@ def restore_command(
         revision = restore(archive, point, config, bump, progress, above=above)
     report_point(target, point, revision)
     if target == RestoreTarget():
-        last_ms = archive.time_of(point.index, archive.contents())
+        last_ms = archive.time_of(point.index, archive.recent_contents(point.index))
         when = f"; the most recent change was at {time_text(last_ms)}" if last_ms else ""
         print_note(f"restored the latest state in the archive{when}")
     if len(config.initial_members()) > 1:

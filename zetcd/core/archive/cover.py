@@ -1,9 +1,4 @@
-"""Uses object names alone to find the base backup and segments needed to restore to a given index.
-
-Segments written by different members may overlap and may end at any entry. When building a path, the search prefers a
-segment whose start digest matches the end of the path so far, and falls back to an overlapping segment. The reader
-verifies the digest at each point where two segments meet.
-"""
+"""Uses object names alone to find the base backup and segments needed to restore to a given index."""
 
 from __future__ import annotations
 
@@ -18,6 +13,7 @@ from zetcd.core.archive.object_names import (
     parse_segment_name,
     short_digest,
 )
+from zetcd.core.archive.paths import SegmentLinks
 from zetcd.core.archive.segment import DIGEST_AT_START
 
 _START: Final = short_digest(DIGEST_AT_START)
@@ -51,7 +47,7 @@ class RestoreChain(NamedTuple):
 
     #: The base backup, or None to start from an empty store.
     base: BaseName | None
-    segments: tuple[SegmentName, ...]
+    segments: Sequence[SegmentName]
 
     @property
     def first(self) -> Index:
@@ -73,47 +69,16 @@ class RestorableRange(NamedTuple):
 
 def path_from(segments: Sequence[SegmentName], index: Index) -> tuple[SegmentName, ...]:
     """Return the chain of segments that continues from ``index`` and extends furthest into the log."""
-    followers: dict[tuple[Index, str], SegmentName] = {}
-    for segment in segments:
-        key = (segment.first, segment.before)
-        if key not in followers or followers[key].last < segment.last:
-            followers[key] = segment
-    path: list[SegmentName] = []
-    at, digest = index, ""
-    while True:
-        following = followers.get((at + 1, digest)) or _overlapping_segment(
-            segments, at, is_begin=not path
-        )
-        if following is None and path:
-            # Switch to another member's chain if one of its segments ends at the same entry. That chain may have a
-            # different running digest.
-            twins = (e for e in segments if e.last == at and (at + 1, e.after) in followers)
-            following = next(twins, None)
-        if following is None:
-            return tuple(path)
-        path.append(following)
-        at, digest = following.last, following.after
-
-
-def _overlapping_segment(
-    segments: Sequence[SegmentName], at: Index, *, is_begin: bool
-) -> SegmentName | None:
-    """Return the longest segment that contains the entry after ``at``.
-
-    Unless the returned segment is the first in the path, it must also contain ``at`` itself, so that it can be linked
-    to the previous segment.
-    """
-    before = at + 1 if is_begin else at
-    fitting = (each for each in segments if each.first <= before and each.last > at)
-    return max(fitting, key=lambda each: each.last, default=None)
+    return tuple(SegmentLinks(segments).path_from(index))
 
 
 def restore_chains(contents: Contents) -> Iterator[RestoreChain]:
     """Yield a route from each base backup, newest first."""
+    links = SegmentLinks(contents.segments)
     for base in reversed(contents.bases):
-        yield RestoreChain(base, path_from(contents.segments, base.index))
+        yield RestoreChain(base, links.path_from(base.index))
     if any(each.first == 1 and each.before == _START for each in contents.segments):
-        yield RestoreChain(None, path_from(contents.segments, 0))
+        yield RestoreChain(None, links.path_from(0))
 
 
 def chain_to(contents: Contents, index: Index) -> RestoreChain | None:
@@ -141,12 +106,9 @@ def is_broken(contents: Contents) -> bool:
 
 def contiguous_from(contents: Contents) -> Index:
     """Return the index after which the archive has no gaps, up to and including its newest segment."""
-    newest, at = contents.newest, 0
-    if newest is None:
-        return at
-    while True:
-        at = max(at, min(each.first for each in contents.segments if each.last > at) - 1)
-        reached = path_from(contents.segments, at)[-1].last
-        if reached >= newest.last:
-            return at
-        at = reached
+    links, start, reached = SegmentLinks(contents.segments), 0, 0
+    for segment in contents.segments:
+        if segment.last > reached:
+            start = max(reached, segment.first - 1)
+            reached = links.path_from(start)[-1].last
+    return start

@@ -51,16 +51,17 @@ def plan(
     segments: Iterable[SegmentName], sizes: Mapping[str, int], kept: int = SEGMENTS_KEPT
 ) -> JoinPlan:
     """Plan which segments to join and remove, based on the object sizes."""
-    found: list[tuple[SegmentName, list[SegmentName]]] = []
+    outer: list[SegmentName] = []
+    inner: dict[SegmentName, list[SegmentName]] = {}
     for segment in sorted(segments, key=lambda each: (each.first, -each.last)):
-        if not found or segment.last > found[-1][0].last:
-            found.append((segment, []))
-        elif segment[:2] != found[-1][0][:2]:
-            found[-1][1].append(segment)
-    old = found[:-kept]
+        if not outer or segment.last > outer[-1].last:
+            outer.append(segment)
+        elif segment[:2] != outer[-1][:2]:
+            inner.setdefault(outer[-1], []).append(segment)
+    old = outer[:-kept]
     return JoinPlan(
-        tuple(CoveringSegment(outer, tuple(inner)) for outer, inner in old if inner),
-        _groups([outer for outer, _ in old], sizes, kept),
+        tuple(CoveringSegment(each, tuple(inner[each])) for each in old if each in inner),
+        _groups(old, sizes, kept),
     )
 
 
