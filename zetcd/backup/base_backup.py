@@ -40,9 +40,9 @@ def current_recipients(archive: StoredArchive) -> tuple[str, ...]:
     sizes = archive.sizes()
     periods = archive.records.periods(sizes)
     found = [(each.first - 1, 0, each.keys) for each in periods[-1:]]
-    manifests = archive.records.manifests(archive.contents().bases[-2:])
+    manifests = archive.records.manifests(archive.recent_contents().bases[-2:])
     found += [(base.index, e.written_ms, e.keys) for base, e in manifests.items() if e.keys]
-    last = archive.contents().newest
+    last = archive.recent_contents().newest
     # Consider a base backup only if there is no newer segment.
     recent = [each for each in found if not each[1] or last is None or each[0] >= last.last]
     return max(recent, key=lambda each: each[:2])[2].recipients if recent else ()

@@ -32,6 +32,8 @@ from zetcd.messages.raft import LogEntry
 #: The maximum uncompressed size of a merged segment, since readers load it into memory. Only highly compressible data
 #: reaches this limit.
 _CONTENT_BYTES_MAX: Final = 32 * 1024 * 1024
+#: The most jobs to remember from a complete listing. The next listing finds the rest.
+_BACKLOG_MAX: Final = 128
 
 _Job = CoveringSegment | tuple[SegmentName, ...]
 
@@ -84,7 +86,7 @@ class SegmentMerger:
 
     def record_listing(self, segments: Sequence[SegmentName], sizes: Mapping[str, int]) -> None:
         """Note the work that a complete listing reveals, so that the next scan includes it."""
-        self._backlog = [] if self._jobs else self._plan(segments, sizes)
+        self._backlog = [] if self._jobs else self._plan(segments, sizes)[:_BACKLOG_MAX]
 
     def _scan(self) -> None:
         self._new = 0

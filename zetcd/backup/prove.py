@@ -16,7 +16,7 @@ from itertools import chain
 from pathlib import Path
 from typing import Final, NamedTuple
 
-from zetcd.backup.listing import list_archive
+from zetcd.backup.listing import list_ranges
 from zetcd.backup.member_files import restored_checkpoint
 from zetcd.backup.points import RestorePoint, RestoreTarget, find
 from zetcd.backup.replay import ArchiveReplay, Progress, disk_keys
@@ -250,7 +250,7 @@ def write_metrics(file: Path, archive: StoredArchive, proof: Proof | None, now: 
     Raises:
         OSError: the file cannot be written.
     """
-    summary = list_archive(archive).summary
+    summary = list_ranges(archive).summary
     values = (
         *((0, 0) if proof is None else (int(now), proof.revision)),
         summary.window_start,
