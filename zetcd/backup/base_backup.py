@@ -37,7 +37,7 @@ def current_recipients(archive: StoredArchive) -> tuple[str, ...]:
 
     The result is empty if those files are unencrypted or their keys were not recorded.
     """
-    sizes = archive.sizes()
+    sizes = archive.sizes("keys/")
     periods = archive.records.periods(sizes)
     found = [(each.first - 1, 0, each.keys) for each in periods[-1:]]
     manifests = archive.records.manifests(archive.recent_contents().bases[-2:])
