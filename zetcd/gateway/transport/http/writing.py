@@ -189,7 +189,8 @@ def respond_to_call(connection: HttpConnection, exchange: Exchange, message: byt
 def send_line(connection: HttpConnection, exchange: Exchange, message: bytes) -> int:
     """Send one message of a streaming response, and return the work that it took. The message must be small."""
     assert exchange.binding is not None
-    line, work = _line_of(exchange.binding.response, message)
+    kind: type = exchange.binding.response  # mypy does not see that a message class is hashable.
+    line, work = _line_of(kind, message)
     connection.shared.iteration_work += work
     _begin_line(connection, exchange)
     _write_line(connection, line)
