@@ -56,4 +56,4 @@ def test_the_archive_is_sized_for_the_base_backups_of_a_week() -> None:
         if is_base_due(SinceBase(0, int(base * GIB), writes, writes // 1000, writes * write_bytes)):
             bases, writes = bases + 1, 0
     assert 0.95 * count <= bases + 30 + BASES_KEPT <= count
-    assert 0.95 * total <= written + copies * count * base <= total
+    assert 0.95 * total <= copies * (written + count * base) <= total
