@@ -11,7 +11,7 @@ from itertools import islice
 from typing import TYPE_CHECKING
 
 from zetcd.common.scalars import Revision
-from zetcd.core.watch.collection import collect
+from zetcd.core.watch.collection import collect, flush
 from zetcd.core.watch.dispatch import SpanComposer, matches, revision_bytes
 from zetcd.core.watch.request import cancel_compacted
 from zetcd.core.watch.response import Composer
@@ -149,7 +149,8 @@ def _serve(hub: Hub, chosen: list[Watcher], first: Revision) -> None:
     for watcher in group:
         watcher.next_revision = stopped.get(watcher, reached + 1)
     for watcher in large:
-        if watcher.is_in_stream and hub.must_catch_up(watcher):
+        # The collection goes first, because a watcher must neither move back nor become synced during its transfer.
+        if watcher.is_in_stream and flush(hub, watcher) and hub.must_catch_up(watcher):
             hub.large.begin(watcher)
 
 

@@ -396,6 +396,9 @@ class Hub:
         assert set(unsynced) == set(stream.unsynced)
         assert set(victims) == set(stream.victims)
         assert all(self.must_catch_up(it) or stream.transfer is not None for it in unsynced)
+        if stream.transfer is not None:
+            assert stream.transfer.watcher in stream.unsynced
+            assert stream.transfer.watcher.next_revision == stream.transfer.outline.revision
         assert all(it.collection is None or it in stream.unsynced for it in watchers)
         assert all(bool(watcher.pending) == (watcher in stream.victims) for watcher in watchers)
         if not (stream.responses or unsynced or victims):

@@ -115,3 +115,21 @@ def test_a_large_revision_ends_a_collection_only_if_it_matches(key, expected):
     stage.settle()
     stage.say(CREATE)
     assert shape(stage.settle()) == expected
+
+
+@pytest.mark.parametrize("is_hub_told", [False, True])
+@pytest.mark.parametrize("messages", [3, 100])
+def test_a_collection_precedes_a_new_revision_that_exceeds_a_response(is_hub_told, messages):
+    stage = missed(1, response_bytes_max=1_000, credit_initial=(messages, 1 << 20))
+    stage.say(CREATE)
+    stage.say(WatchCreateRequest(1, b"a", b"b", start_revision=2))
+    responses = stage.turn()
+    large = stage.store.commit((b"a1", bytes(1_000)), (b"a2", bytes(1_000)))
+    if is_hub_told:
+        stage.hub.step(stage.store.batch(large))
+    responses += stage.settle()
+    stage.say(WatchCredit(1, 100, 0))
+    stage.hub.step(stage.store.batch(large))
+    responses += stage.settle()
+    assert events_of(responses, 0) == [(2, b"a")]
+    assert events_of(responses, 1) == [(2, b"a"), (12, b"a1"), (12, b"a2")]
