@@ -11,7 +11,7 @@ from itertools import islice
 from typing import TYPE_CHECKING
 
 from zetcd.common.scalars import Revision
-from zetcd.core.watch.collection import collect, flush
+from zetcd.core.watch.collection import collect, flush, is_complete
 from zetcd.core.watch.dispatch import SpanComposer, matches, revision_bytes
 from zetcd.core.watch.request import cancel_compacted
 from zetcd.core.watch.response import Composer
@@ -91,6 +91,10 @@ class _Window:
 
     def take(self, watcher: Watcher) -> bool:
         """Select the watcher if it is within the window, or cancel it if its next revision has been compacted."""
+        if is_complete(watcher):
+            # The watcher was waiting for credit. It reads on only after its collection has been sent.
+            self._hub.assign_group(watcher)
+            return False
         compact_revision = self._hub.history.compact_revision
         if watcher.next_revision < compact_revision:
             cancel_compacted(self._hub, watcher, compact_revision)

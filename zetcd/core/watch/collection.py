@@ -4,7 +4,8 @@ etcd sends up to 1,000 missed revisions in one response, however many other writ
 take the header of that response as the point to resume from.
 
 Only an unsynced watcher has a collection, so no progress notification can overtake one. If the stream cannot take a
-collection that is due, the collection is dropped and the watcher reads its events again later.
+collection that is due, the collection waits. Once half of the memory for collections is in use, it is dropped instead,
+and the watcher reads its events again later. That leaves room for the watchers whose clients are reading.
 """
 
 from __future__ import annotations
@@ -36,7 +37,7 @@ class Collection:
 
 
 def collect(hub: Hub, watcher: Watcher, chunks: tuple[Chunk, ...]) -> bool:
-    """Advance a watcher past ``chunks``, and send each response that fills up. Return False if one was dropped."""
+    """Advance a watcher past ``chunks``, and send each response that fills up. Return False if one is blocked."""
     revisions_max, bytes_max = hub.options.sync_revisions_max, hub.options.sync_bytes_max
     for chunk in chunks:
         held = watcher.collection
@@ -48,7 +49,7 @@ def collect(hub: Hub, watcher: Watcher, chunks: tuple[Chunk, ...]) -> bool:
             return False
         held = _add(hub, watcher, chunk)
         is_due = (
-            chunk.revision >= held.last_revision
+            is_complete(watcher)
             or held.revisions_count >= revisions_max
             or held.size >= bytes_max
             or hub.collected_bytes > hub.options.collected_bytes_max
@@ -74,15 +75,16 @@ def _add(hub: Hub, watcher: Watcher, chunk: Chunk) -> Collection:
 
 
 def flush(hub: Hub, watcher: Watcher) -> bool:
-    """Send a watcher's collection, if it has one. If the stream is blocked, move the watcher back and return False."""
+    """Send a watcher's collection, if it has one. Return False if the stream is blocked."""
     held, stream = watcher.collection, watcher.stream
     if held is None:
         return True
-    watcher.collection = None
-    hub.collected_bytes -= held.memory
     if stream.is_mid_revision or not stream.has_credit():
-        watcher.next_revision = held.first_revision
+        if hub.collected_bytes > hub.options.collected_bytes_max // 2:
+            release(hub, watcher)
+            watcher.next_revision = held.first_revision
         return False
+    release(hub, watcher)
     chunk, revision = held.chunks[0], watcher.next_revision - 1
     if chunk.revision != revision:
         events = [event for each in held.chunks for event in each.events]
@@ -90,3 +92,16 @@ def flush(hub: Hub, watcher: Watcher) -> bool:
     stream.send(watcher.watch_id, chunk, hub.options.delivery_bytes_max)
     watcher.had_events = True
     return True
+
+
+def release(hub: Hub, watcher: Watcher) -> None:
+    """Free the memory of a watcher's collection, if it has one."""
+    if watcher.collection is not None:
+        hub.collected_bytes -= watcher.collection.memory
+        watcher.collection = None
+
+
+def is_complete(watcher: Watcher) -> bool:
+    """Return whether a watcher has a collection that only remains to be sent."""
+    held = watcher.collection
+    return held is not None and watcher.next_revision > held.last_revision

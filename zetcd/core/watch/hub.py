@@ -259,8 +259,7 @@ class Hub:
 
     def assign_group(self, watcher: Watcher) -> None:
         """Add an ungrouped watcher to the synced or unsynced group, depending on whether it is up to date."""
-        held = watcher.collection
-        if held is not None and watcher.next_revision > held.last_revision:
+        if collection.is_complete(watcher):
             collection.flush(self, watcher)
         if self.must_catch_up(watcher):
             self.make_unsynced(watcher)
@@ -309,6 +308,7 @@ class Hub:
     def remove(self, watcher: Watcher) -> None:
         """Remove a watcher from its group and its stream, after sending the events that it has collected."""
         collection.flush(self, watcher)
+        collection.release(self, watcher)
         transfer = watcher.stream.transfer
         if transfer is not None and transfer.watcher is watcher:
             self.large.end(self, transfer)

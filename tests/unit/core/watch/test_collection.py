@@ -97,13 +97,17 @@ def test_a_collection_precedes_a_cancellation(is_compacted):
     assert responses[-1].canceled
 
 
-def test_a_watcher_without_credit_reads_its_events_again():
-    stage = missed(credit_initial=(3, 1 << 20))
-    stage.say(CREATE)
-    stage.say(CREATE)
-    assert (shape(stage.settle()), stage.hub.collected_bytes) == ([[2, 12, 22]], 0)
-    stage.say(WatchCredit(1, 1, 0))
+@pytest.mark.parametrize(("budget", "passes"), [(100_000, 1), (20_000, 2)])
+def test_a_watcher_without_credit_reads_again_only_if_memory_is_short(budget, passes):
+    stage = missed(3, bytes(1_000), credit_initial=(4, 1 << 20), collected_bytes_max=budget)
+    for _ in range(3):
+        stage.say(CREATE)
     assert shape(stage.settle()) == [[2, 12, 22]]
+    assert stage.hub.collected_bytes <= budget // 2
+    reads_count = stage.store.reads_count
+    stage.say(WatchCredit(1, 2, 0))
+    assert shape(stage.settle()) == [[2, 12, 22]] * 2
+    assert (stage.store.reads_count, stage.hub.collected_bytes) == (passes * reads_count, 0)
 
 
 @pytest.mark.parametrize(("key", "expected"), [(b"b", [[2, 13]]), (b"a", [[2], [12], [13]])])
