@@ -37,8 +37,9 @@ class RunningRead:
         self.is_large = False
         #: The time at which the read will be retried, or 0 if the read is not waiting.
         self.retry_at = 0.0
-        #: The number of bytes that the client had consumed when this read was last paused.
+        #: The number of bytes that the client had consumed when this read was last paused, and when it last changed.
         self.consumed_bytes = -1
+        self.consumed_at = 0.0
         #: The auth revision at which the read was authorized.
         self.auth_revision = 0
 

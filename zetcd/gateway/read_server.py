@@ -440,12 +440,14 @@ class ReadServer:
         """Schedule a read to be retried. It will not time out as long as the client keeps reading."""
         taken_bytes = self._replies.consumed_bytes(response.pending)
         if taken_bytes != response.consumed_bytes:
-            response.consumed_bytes = taken_bytes
-            seconds = self._stall_seconds
-            # While memory is low, other reads are waiting for the memory that this one holds.
-            if not (self._queue.is_memory_low and response.is_large):
-                seconds = max(seconds, self._replies.pause_seconds_max())
-            response.pending.deadline = max(response.pending.deadline, now + seconds)
+            response.consumed_bytes, response.consumed_at = taken_bytes, now
+        seconds = self._stall_seconds
+        # While memory is low, other reads are waiting for the memory that this one holds.
+        if not (self._queue.is_memory_low and response.is_large):
+            seconds = max(seconds, self._replies.pause_seconds_max())
+        # The pause is granted little by little, because memory can run low at any time.
+        deadline = min(response.consumed_at + seconds, now + self._stall_seconds)
+        response.pending.deadline = max(response.pending.deadline, deadline)
         self._queue.retry_later(response, now)
 
     # --- request types ----------------------------------------------------------------------------

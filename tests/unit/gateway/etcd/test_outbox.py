@@ -92,3 +92,16 @@ def test_a_buffered_list_is_dropped_when_its_client_stops_reading(missed, second
     for stalled in (1, 0):
         listing.wait(seconds)
         assert listing.stage.gateway.facts()["stalled"] == stalled
+
+
+def test_an_unread_list_gives_way_when_another_needs_its_memory():
+    stage = EtcdStage(options_of(read_memory_bytes_max=32_000_000))
+    stage.fill(100, bytes(70_000))
+    for reads, end in ((False, b"l"), (True, b"k000050")):
+        peer = stage.peer(reads=reads)
+        request = pb.RangeRequest(key=b"k", range_end=end, sort_target="VALUE")
+        stream = stage.begin(peer, "KV/Range", request)
+        for _ in range(150):
+            stage.turn(0.1)
+            stage.confirm_reads()
+    assert peer.status(stream)[0] == Code.OK
