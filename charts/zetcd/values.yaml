@@ -93,6 +93,7 @@ backup:
   # Interval between test restores, or empty to disable them.
   proveEvery: 24h
   # Resource requirements for the archiver and restore containers. Add limits if a ResourceQuota requires them.
+  # Request 256Mi if a store above 32 MiB is archived to a bucket.
   resources:
     requests: {cpu: 50m, memory: 128Mi}
 
