@@ -24,19 +24,21 @@ from pathlib import Path
 
 import pytest
 
-from bench.aged_archive import Age, counting_log, write_aged
-from tests.integration.cluster import PATIENCE_SECONDS, wait_until
+from bench.aged_archive import Age, counting_log, make_older, write_aged
+from tests.integration.cluster import PATIENCE_SECONDS, Cluster, wait_until
 from tests.ports import free_base_port, free_ports, is_free
 from tests.unit.backup.archives import DAY, MONDAY, at, days_of, history_hash, ignored
 from tests.unit.backup.history import CLUSTER, History
 from tests.unit.commands.backup.command_line import run
 from tests.unit.setup.hosts import state, zetcd
 from zetcd.backup.archiver import Archiver
+from zetcd.backup.catalog import archives_in
 from zetcd.backup.points import RestoreTarget
 from zetcd.backup.prune import prune
 from zetcd.backup.repository import ArchiveKeys, StoredArchive
 from zetcd.backup.stores.age_keys import encryptor_for
 from zetcd.backup.stores.opening import open_store
+from zetcd.client import Client
 from zetcd.core.archive.retention import Retention
 from zetcd.setup.host import Host
 
@@ -247,6 +249,40 @@ def test_commands_on_an_old_archive_make_few_requests(url, requests, tmp_path) -
         print(*command[:2], dict(requests))
         assert done.exit_code == 0, done.output
         assert 0 < requests.total() < 300 + AGE.segments // 200 + extra
+
+
+def test_commands_that_also_ask_a_member_make_few_requests(url, requests, tmp_path) -> None:
+    age, root = Age().times(0.01), tmp_path / "aged"
+    root.mkdir()
+    with Cluster(tmp_path / "cluster", size=1) as cluster:
+        node = cluster.nodes[0]
+        with Client(node.endpoint, timeout=PATIENCE_SECONDS) as client:
+            for number in range(age.segments):
+                client.put(b"count", b"%d" % number)
+        assert run("run", node.config_path, "--to", root, "--once").exit_code == 0
+        make_older(root, archives_in(open_store(str(root), "--to"))[0].archive, age)
+        upload(root, url)
+        member = f"--endpoints=http://127.0.0.1:{node.client_port}"
+        for expected, *command in (
+            (" 701 ", "recover", node.config_path, "--archive", url),
+            ("revision 701", "backup", "prove", url, member),
+            ("revision 701", "backup", "now", url),
+            (
+                "restore: 1;",
+                "backup",
+                "revert",
+                url,
+                "count",
+                "--to-revision=160",
+                "--overwrite",
+                member,
+            ),
+        ):
+            requests.clear()
+            done = zetcd(*command)
+            print(*command[:2], dict(requests))
+            assert (done.exit_code, expected in done.output) == (0, True), done.output
+            assert 0 < requests.total() < 100
 
 
 def test_an_archiver_of_an_old_archive_makes_few_requests(url, requests, tmp_path) -> None:

@@ -19,6 +19,7 @@ from zetcd.common.keys.encryption import EncryptionKeys
 from zetcd.common.scalars import Revision
 from zetcd.config.tree import MAP_BYTES_MIN
 from zetcd.core.apply.tables import awaits_conversion, keep_only_key, load_encryption_keys
+from zetcd.core.archive.cover import Contents
 from zetcd.offline.scratch import scratch_directory
 from zetcd.runtime.files.checkpoints import CheckpointFiles
 from zetcd.runtime.files.durable import OSFileSystem
@@ -37,12 +38,12 @@ def current_recipients(archive: StoredArchive) -> tuple[str, ...]:
 
     The result is empty if those files are unencrypted or their keys were not recorded.
     """
-    sizes = archive.sizes("keys/")
-    periods = archive.records.periods(sizes)
+    sizes = archive.recent_sizes()
+    contents, periods = Contents.of(sizes), archive.records.periods(sizes)
     found = [(each.first - 1, 0, each.keys) for each in periods[-1:]]
-    manifests = archive.records.manifests(archive.recent_contents().bases[-2:])
+    manifests = archive.records.manifests(contents.bases[-2:])
     found += [(base.index, e.written_ms, e.keys) for base, e in manifests.items() if e.keys]
-    last = archive.recent_contents().newest
+    last = contents.newest
     # Consider a base backup only if there is no newer segment.
     recent = [each for each in found if not each[1] or last is None or each[0] >= last.last]
     return max(recent, key=lambda each: each[:2])[2].recipients if recent else ()

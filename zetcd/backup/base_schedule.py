@@ -246,13 +246,10 @@ class BaseSchedule:
             if base.index < self.newest_index:
                 return
             if self._is_usable(self._archive.records.manifest(base)):
-                self._read_periods()
+                # Whoever writes a base backup may also begin a period without the retired keys.
+                self._periods = self._archive.records.periods(self._archive.sizes(_PERIODS))
                 self._count_from([base], sizes)
                 return
-
-    def _read_periods(self) -> None:
-        # Whoever writes a base backup may also begin a period without the retired keys.
-        self._periods = self._archive.records.periods(self._archive.sizes(_PERIODS))
 
     def record_keys(self, entries: Sequence[LogEntry], revision: Revision) -> None:
         """Record a new `KeyPeriod` if the next segment requires different encryption keys."""
@@ -376,9 +373,7 @@ class BaseSchedule:
         self.written_count += 1
         if name.index >= self.requested_index:
             self.requested_index, self._is_overdue = 0, False
-        sizes = self._archive.sizes(_BASES)
-        self._read_periods()
-        self._count_from(Contents.of(sizes).bases, sizes)
+        self.refresh(self._archive.recent_sizes())
 
     def close(self) -> None:
         """Cancel any upload in progress."""

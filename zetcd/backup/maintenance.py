@@ -85,7 +85,7 @@ class ArchiveMaintenance:
         #: The summary from the latest listing, or None if the archive has not been listed yet.
         self._summary: ArchiveSummary | None = None
         self._list_at = self._prove_at = self._prune_at = 0.0
-        self._bases_seen = 0
+        self._bases_seen = (0, 0)
         #: The last observed offset between the wall clock and the monotonic clock. If it jumps, pruning is paused until
         #: `_paused_until`.
         self._clock_offset = float("inf")
@@ -104,8 +104,10 @@ class ArchiveMaintenance:
             LogReplaced, ArchiveMismatch: see `Archiver.step`.
         """
         self._watch_clock(now)
-        if archiver.bases.written_count != self._bases_seen:
-            self._bases_seen = archiver.bases.written_count
+        # Another archiver's base backup counts too, because this one then skips its own.
+        bases = archiver.bases.written_count, archiver.bases.newest_index
+        if bases != self._bases_seen:
+            self._bases_seen = bases
             if self._is_small or not (self._summary and self._summary.window_start):
                 self._list_at = self._prune_at = 0.0
         while True:

@@ -176,7 +176,8 @@ def prove_with_checkpoint(
             return _compare(replay, revision, theirs)
 
     with proof_recorder(archive) as record:
-        leading = (e for e in restore_chains(archive.contents()) if e.first <= name.index <= e.last)
+        routes = restore_chains(archive.recent_contents(name.index - 1))
+        leading = (e for e in routes if e.first <= name.index <= e.last)
         if (nearest := next(leading, None)) is None:
             raise NotArchived(f"entry {name.index} cannot be restored: a segment is missing")
         earlier = next((e for e in chain([nearest], leading) if e.first < name.index), nearest)

@@ -30,11 +30,13 @@ class Survey(NamedTuple):
 
 def survey(archive: StoredArchive, archived: Index) -> Survey:
     """List an archive that should reach the entry ``archived``. Raises the same errors as `list_archive`."""
+    # If this member is down or lagging, the other archivers may have pruned everything up to its last entry.
+    known = max([archived, *(each.index for each in Contents.of(archive.sizes("base/")).bases)])
     sizes = archive.sizes()
     contents = Contents.of(sizes)
     # A listing can miss a file that is written meanwhile and yet include a later one, which would look like a gap.
     settled = Contents(
-        tuple(each for each in contents.segments if each.first <= archived),
-        tuple(each for each in contents.bases if each.index <= archived),
+        tuple(each for each in contents.segments if each.first <= known),
+        tuple(each for each in contents.bases if each.index <= known),
     )
     return Survey(archived, sizes, contents, describe(archive, sizes, settled))

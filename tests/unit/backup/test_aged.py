@@ -16,18 +16,26 @@ from bench.aged_archive import Age, counting_log, write_aged
 from tests.unit.backup.archives import DAY, MONDAY, at, ignored
 from tests.unit.backup.history import CLUSTER, History
 from zetcd.backup.archiver import Archiver
+from zetcd.backup.base_backup import current_recipients, write_base
 from zetcd.backup.catalog import archives_in, highest_revision
+from zetcd.backup.comparison import archive_ends
+from zetcd.backup.inspect import KeyRange, keys_at
 from zetcd.backup.listing import list_archive
 from zetcd.backup.maintenance import ArchiveMaintenance
 from zetcd.backup.mark import is_archived
-from zetcd.backup.points import RestoreTarget
+from zetcd.backup.points import RestoreTarget, find
+from zetcd.backup.prove import LiveCluster, prove, prove_with_checkpoint
 from zetcd.backup.prune import prune
 from zetcd.backup.repository import StoredArchive
 from zetcd.backup.stores.directory import DirectoryStore
 from zetcd.backup.stores.object_store import StoredObject
+from zetcd.backup.survey import survey
 from zetcd.core.archive.cover import spans
 from zetcd.core.archive.named_points import NamedPoint
 from zetcd.core.archive.retention import Retention
+from zetcd.messages.cluster import HashKVResponse
+from zetcd.messages.kv import ResponseHeader
+from zetcd.offline.candidates import Candidates
 from zetcd.runtime.files.archive_hold import read_summary
 
 #: 200 entries and ten base backups a day.
@@ -158,9 +166,82 @@ def test_changes_are_archived_while_a_listing_waits(store, history, archiver) ->
 
 
 def test_a_recent_segment_that_is_lost_is_written_again(stored, history, archiver) -> None:
-    for second in (1.0, 2.0):
-        history.add_entries(1)
-        archiver.step(second, is_last=True)
-    stored.remove(stored.contents().segments[-2])
+    stored.remove(_archive_entries(history, archiver, 2)[0])
     assert archiver.check_archive().summary.gaps == 0
     assert spans(stored.contents()) == ((0, AGE.segments + 2),)
+
+
+def test_a_gap_that_another_archiver_closes_is_reported_at_once(
+    stored, history, archiver, tmp_path
+) -> None:
+    # The log cannot fill a gap that is followed by a damaged segment.
+    lost, damaged = _archive_entries(history, archiver, 3)[:2]
+    stored.remove(lost)
+    next(tmp_path.rglob(str(damaged))).write_bytes(b"damaged")
+    with closing(ArchiveMaintenance(0, None, None)) as maintenance:
+        maintenance.step(archiver, 1.0, waits=True)
+        assert read_summary(history.paths.wal_dir).window_start == 0
+        history.checkpoint()
+        stored.put_base(history.checkpoints, history.checkpoints.names()[-1])
+        _archive_entries(history, archiver, 1)
+        maintenance.step(archiver, 2.0, waits=True)
+    assert archiver.bases.written_count == 0
+    assert read_summary(history.paths.wal_dir).window_start > 0
+
+
+def test_a_gap_after_a_new_base_backup_is_noticed_at_once(stored, history, archiver) -> None:
+    _archive_entries(history, archiver, 1)
+    history.checkpoint()
+    name = history.checkpoints.names()[-1]
+    stored.remove(_archive_entries(history, archiver, 2)[0])
+    archiver.bases.record_written(name, stored.put_base(history.checkpoints, name))
+    assert archiver.bases.is_broken
+
+
+def _archive_entries(history: History, archiver: Archiver, count: int):
+    for _ in range(count):
+        history.add_entries(1)
+        archiver.step(1.0, is_last=True)
+    return archiver.archive.contents().segments[-count:]
+
+
+def test_a_lagging_archiver_does_not_take_pruning_for_a_loss(stored) -> None:
+    prune(stored, Retention(DAY), AGE.end, ignored, removes=True)
+    found = survey(stored, archived=200)
+    assert not found.lacks_entries
+    assert found.listing.summary == list_archive(stored).summary
+
+
+def test_proofs_read_only_the_end(store, stored, history, archiver) -> None:
+    _archive_entries(history, archiver, 1)
+    history.checkpoint()
+    store.reads = store.complete_listings = 0
+    files = history.checkpoints
+    proof = prove_with_checkpoint(stored, files, files.names()[-1], None, ignored)
+    theirs = HashKVResponse(ResponseHeader(proof.revision, 2), proof.hash, 0, proof.revision)
+    live = LiveCluster(proof.revision, lambda _: theirs)
+    assert prove(stored, live, None, ignored) == proof
+    assert store.complete_listings == 0
+    assert store.reads < 50
+
+
+def test_a_base_backup_on_demand_reads_only_the_end(store, stored) -> None:
+    assert current_recipients(stored) == ()
+    assert write_base(stored, find(stored, RestoreTarget()), None, ignored)[0] == AGE.segments
+    assert store.complete_listings == 0
+    assert store.reads < 50
+
+
+def test_the_keys_to_revert_are_read_near_their_point(store, stored) -> None:
+    point = find(stored, RestoreTarget(revision=205))
+    with keys_at(stored, point, KeyRange(b"count", b""), ignored) as (_, found):
+        assert [each.value for each in found] == [b"205"]
+    assert store.complete_listings == 1
+    assert store.reads < 50
+
+
+def test_a_recovery_plan_reads_only_the_ends(store) -> None:
+    ends = archive_ends(archives_in(store), Candidates(f"{CLUSTER:x}", ()), None, pytest.fail)
+    assert [each.revision for each in ends] == [AGE.segments]
+    assert store.complete_listings <= 1
+    assert store.reads < 10
