@@ -18,7 +18,7 @@ import time
 from collections.abc import Callable, Iterator
 from contextlib import closing, suppress
 from pathlib import Path
-from typing import NamedTuple
+from typing import Final, NamedTuple
 
 import structlog
 
@@ -37,6 +37,8 @@ from zetcd.messages.raft import HistoryOrigin, LogEntry
 from zetcd.runtime.files.durable import OSFileSystem
 from zetcd.runtime.files.history_file import read_history
 from zetcd.runtime.files.log_tail import LogTailer
+
+_ENTRIES_AHEAD: Final = 4096
 
 
 class HistoryDiverged(ArchiveMismatch):
@@ -214,13 +216,21 @@ def _compare_digests(archive: StoredArchive, segments: list[SegmentName], log: L
     with closing(LogTailer(OSFileSystem(), str(log.directory), segments[0].first)) as tail:
         tail.advance()
         digest = DIGEST_AT_START
+        ahead: tuple[LogEntry, ...] = ()
         for each in segments:
             if each.first < tail.index.first_index or each.last > tail.index.last_index:
                 continue
             with suppress(CorruptArchive, FileNotFoundError):
                 if short_digest(digest) != each.before:
                     digest = archive.description(each).before
-                digest = digest_of(tail, each.first, each.last, digest)
+                # Each read searches the log, so one read serves many of a quiet cluster's tiny segments.
+                if not ahead or ahead[-1].index < each.first:
+                    high = min(each.first + _ENTRIES_AHEAD, tail.index.last_index + 1)
+                    ahead = tail.entries(each.first, high, SEGMENT_BYTES)
+                read = ahead[each.first - ahead[0].index : each.last + 1 - ahead[0].index]
+                digest = digest_of(
+                    tail, each.first + len(read), each.last, extend_digest(digest, read)
+                )
                 # Also check the segment's description, so that a renamed file is detected as damaged.
                 if short_digest(digest) != each.after and archive.description(each).after != digest:
                     raise divergence_error(archive, each.first)
