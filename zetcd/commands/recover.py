@@ -116,7 +116,7 @@ def recover_command(  # noqa: PLR0913 - one for each option
     """Plan the recovery of a cluster, or carry out a step of the plan.
 
     Without options, this command changes nothing. It compares the members' data with the archive, and prints a plan
-    and what it loses. The exit code is 1 if it needs more information or your choice. SOURCE is a configuration file
+    and what it loses. The exit code is 1 if it withholds a plan or needs your choice. SOURCE is a configuration file
     or a data directory. It defaults to ./default.zetcd, /etc/zetcd/config.toml or the only running member. OTHERS are
     those of other members, or their reports from zetcd survivor -w json.
 

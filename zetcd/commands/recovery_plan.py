@@ -3,27 +3,42 @@
 from __future__ import annotations
 
 import shlex
+import time
 from collections.abc import Iterator, Sequence
+from dataclasses import replace
 from pathlib import Path
 from typing import Final
 
 import click
 
-from zetcd.backup.catalog import archives_in
+from zetcd.backup.activity import WATCH_SECONDS, find_rivalry, growing, read_ends
+from zetcd.backup.catalog import NamedArchive, archives_in, exact_name
 from zetcd.backup.comparison import archive_ends
 from zetcd.backup.stores.object_store import ObjectStore
 from zetcd.backup.stores.opening import open_store
-from zetcd.commands.progress_bars import ProgressBars
+from zetcd.commands.progress_bars import ProgressBars, show_progress
 from zetcd.commands.recovery_steps import Situation, plan_lines
-from zetcd.commands.survivor import config_of, default_source, format_table, member_row, read_source
+from zetcd.commands.stalls import unless_stalled
+from zetcd.commands.survivor import (
+    config_of,
+    configs_of,
+    default_source,
+    format_table,
+    member_row,
+    obstacles_of,
+    read_source,
+)
 from zetcd.config.installation import setup_directory
 from zetcd.errors import DataDirMismatch, ExitCode, NotArchived, WalCorruption, ZetcdError, cause_of
 from zetcd.messages.request_text import printable
-from zetcd.offline.candidates import Candidate, Candidates, merge_candidates, unheard_members
-from zetcd.offline.plan import Remedy, end_of, plan_for, propose
+from zetcd.offline.candidates import Candidate, Candidates, merge_candidates
+from zetcd.offline.plan import Remedy, advise, end_of, propose, unexplained_folders
+from zetcd.offline.survey import LogAbsent
 from zetcd.setup.report import SetupError
 
-_COLUMNS: Final = ("COPY", "STATE", "LAST ENTRY", "TERM", "READ FROM", "REVISION", "TIME")
+_COLUMNS: Final = ("COPY", "STATE", "LAST ENTRY", "TERM", "READ FROM", "REVISION")
+_FOLDER_COLUMNS: Final = ("COPY", "STATE", "LAST ENTRY", "READ FROM", "REVISION", "TIME")
+_OPEN: Final = (Remedy.WAIT, Remedy.FIND, Remedy.CHOOSE, Remedy.ALIVE, Remedy.UNBLOCK)
 
 
 def show_plan(
@@ -40,20 +55,20 @@ def show_plan(
         seen.config = config_of(seen.source, wal_dir)
         seen.setup = setup_directory(seen.config)
     _read_members(seen, sources, wal_dir)
-    _read_archive(seen)
+    _echo(*_member_lines(seen))
+    seen = _with_archive(seen, keep)
     if seen.found.has_quorum and propose(seen.found, seen.folders).rivals:
         # The archive may be ahead only because it was read later.
         _read_members(seen, sources, wal_dir)
-    plan = (
-        propose(seen.found, seen.folders)
-        if keep is None
-        else plan_for(keep, seen.found, seen.folders)
-    )
-    if plan.remedy is Remedy.FORCE and unheard_members(seen.found):
-        plan = plan._replace(remedy=Remedy.FIND)
-    click.echo("\n".join(map(printable, (*_overview(seen), "", *plan_lines(plan, seen)))))
-    is_open = plan.remedy in (Remedy.WAIT, Remedy.FIND, Remedy.CHOOSE)
-    return ExitCode.FAILED if is_open else ExitCode.OK
+    _echo(*_archive_lines(seen))
+    plan = advise(seen.found, seen.folders, seen.obstacles, keep)
+    _echo("", *plan_lines(plan, seen))
+    return ExitCode.FAILED if plan.remedy in _OPEN else ExitCode.OK
+
+
+def _echo(*lines: str) -> None:
+    for each in lines:
+        click.echo(printable(each))
 
 
 def _own_source() -> Path:
@@ -67,12 +82,15 @@ def _own_source() -> Path:
 
 def _read_members(seen: Situation, sources: Sequence[Path], wal_dir: str | None) -> None:
     reports: list[Candidates] = []
+    unreadable: list[str] = []
     with ProgressBars() as bars:
         for source in sources:
             try:
                 reports.append(read_source(source, wal_dir, bars))
             except (DataDirMismatch, WalCorruption, OSError) as error:
                 seen.unread.append(f"{source}: {cause_of(error)}")
+                if not _proves_absence(error):
+                    unreadable.append(str(source))
             else:
                 if source.suffix != ".json":
                     seen.local = seen.local or reports[-1].members[0]
@@ -84,6 +102,13 @@ def _read_members(seen: Situation, sources: Sequence[Path], wal_dir: str | None)
         )
     if reports:
         seen.found = merge_candidates(reports)
+    obstacles = obstacles_of(seen.found, configs_of(sources, wal_dir))
+    seen.obstacles = obstacles._replace(unreadable=tuple(unreadable))
+
+
+def _proves_absence(error: Exception) -> bool:
+    """Return whether a directory was read, and has nothing usable."""
+    return isinstance(error, LogAbsent | WalCorruption) and not isinstance(error.__cause__, OSError)
 
 
 def _refuse_twins(reports: Sequence[Candidates]) -> None:
@@ -96,18 +121,47 @@ def _refuse_twins(reports: Sequence[Candidates]) -> None:
             )
 
 
-def _read_archive(seen: Situation) -> None:
+def _with_archive(seen: Situation, keep: str | None) -> Situation:
+    # A reader that was abandoned may wake up later, so it gets a copy.
+    copy = replace(seen, unread=[*seen.unread])
     try:
-        folders = archives_in(_open_archive(seen))
+        unless_stalled(lambda: _read_archive(copy, keep), "Reading the archive")
     except (ZetcdError, SetupError, OSError, ImportError) as error:
         seen.unread.append(f"the archive: {cause_of(error)}")
-        return
+        seen.is_archive_unknown = bool(seen.url or seen.setup)
+        return seen
+    return copy
+
+
+def _read_archive(seen: Situation, keep: str | None) -> None:
+    store, unread_count = _open_archive(seen), len(seen.unread)
+    folders = archives_in(store)
     # The archive of `init` holds one cluster and its restores, but any other may be shared.
     if seen.setup is None and seen.found.cluster_id:
         folders = [e for e in folders if f"{e.archive.cluster_id:x}" == seen.found.cluster_id]
     seen.folders = list(archive_ends(folders, seen.found, seen.local, seen.unread.append))
     if not seen.folders:
         seen.unread.append(f"the archive: {seen.url} has nothing to restore for this cluster")
+    # An empty archive may be a directory that is not mounted.
+    seen.is_archive_unknown = len(seen.unread) > unread_count
+    seen.rivalry = find_rivalry(store, time.time())
+    if seen.setup is None and not seen.found.cluster_id:
+        folders = [each for each in folders if exact_name(each.archive) == keep]
+    if keep or propose(seen.found, seen.folders).remedy not in (Remedy.NONE, Remedy.WAIT):
+        _watch(seen, store, folders)
+
+
+def _watch(seen: Situation, store: ObjectStore, folders: Sequence[NamedArchive]) -> None:
+    """Read the folders that are ahead and recent again, and mark those that grow."""
+    names, now = {e.label for e in unexplained_folders(seen.found, seen.folders)}, time.time()
+    ends = read_ends(store, (e.archive for e in folders if exact_name(e.archive) in names), now)
+    if recent := [each for each in ends if each.growth.is_recent(now)]:
+        show_progress("")
+        click.echo(
+            f"The archive has recent writes. Watching it for up to {WATCH_SECONDS:g} s.", err=True
+        )
+        grown = {each.name for each in growing(store, recent)}
+        seen.folders = [each._replace(is_growing=each.label in grown) for each in seen.folders]
 
 
 def _open_archive(seen: Situation) -> ObjectStore:
@@ -122,15 +176,20 @@ def _open_archive(seen: Situation) -> ObjectStore:
     return recovery.open_archive(access)
 
 
-def _overview(seen: Situation) -> Iterator[str]:
-    rows = [(*member_row(e), str(end_of(e).revision or ""), "") for e in seen.found.members]
-    rows += [
-        (e.label, e.kinship.value, str(e.last_entry), "", "archive", str(e.revision or ""), e.time)
-        for e in seen.folders
-    ]
+def _member_lines(seen: Situation) -> Iterator[str]:
     if seen.found.history:
         yield f"Cluster {seen.found.cluster_id}, history {seen.found.history}"
-    if rows:
+    if rows := [(*member_row(e), str(end_of(e).revision or "")) for e in seen.found.members]:
         yield from format_table([_COLUMNS, *rows])
+
+
+def _archive_lines(seen: Situation) -> Iterator[str]:
+    rows = [
+        (e.label, e.kinship.value, str(e.last_entry), "archive", str(e.revision or ""), e.time)
+        for e in seen.folders
+    ]
+    if rows:
+        yield ""
+        yield from format_table([_FOLDER_COLUMNS, *rows])
     for each in dict.fromkeys(seen.unread):
         yield f"Could not read {each.removesuffix('.')}."

@@ -8,13 +8,34 @@ from dataclasses import dataclass, field
 from datetime import UTC, datetime
 from pathlib import Path
 
+from msgspec.structs import replace
+
 from zetcd.commands.etcd_image import is_in_etcd_image
-from zetcd.commands.survivor import SERVICE_CONFIG, force_line, recover_line, unheard_text
+from zetcd.commands.survivor import (
+    SERVICE_CONFIG,
+    cause_lines,
+    elsewhere_lines,
+    force_line,
+    recover_line,
+    unheard_text,
+)
 from zetcd.config import Config
 from zetcd.config.installation import CREDENTIALS_NAME
+from zetcd.core.archive.growth import Rivalry
 from zetcd.health.verdict import codes
-from zetcd.offline.candidates import Candidate, Candidates, unheard_members
-from zetcd.offline.plan import ArchiveEnd, Copy, Kinship, Plan, Remedy, end_of, usable_members
+from zetcd.health.verdict.rivalry import rivalry_finding
+from zetcd.offline.candidates import Candidate, Candidates
+from zetcd.offline.plan import (
+    ArchiveEnd,
+    Copy,
+    Kinship,
+    Obstacles,
+    Plan,
+    Remedy,
+    end_of,
+    unknown_members,
+    usable_members,
+)
 from zetcd.runtime.files.damaged_files import BEFORE_RECOVERY_NAME
 from zetcd.runtime.peers.own_address import lost_address
 
@@ -36,6 +57,10 @@ class Situation:
     folders: list[ArchiveEnd] = field(default_factory=list)
     #: What could not be read, and why.
     unread: list[str] = field(default_factory=list)
+    obstacles: Obstacles = field(default_factory=Obstacles)
+    #: Whether there is an archive that could not be read completely.
+    is_archive_unknown: bool = False
+    rivalry: Rivalry | None = None
 
     def service_step(self, text: str, verb: str) -> Iterator[str]:
         """Yield a step that starts or stops members, with its command if they are systemd services."""
@@ -66,7 +91,16 @@ def plan_lines(plan: Plan, seen: Situation) -> Iterator[str]:
     """Yield the text of a plan."""
     if any(each.kinship is Kinship.LATER for each in seen.folders):
         yield "The archive shows that this cluster has been recovered or restored since. Check whether it still runs."
-    if plan.remedy is Remedy.WAIT:
+    if seen.rivalry is not None:
+        finding = rivalry_finding(seen.rivalry.earlier, seen.rivalry.latest)
+        yield f"Warning: {finding.text}"
+        yield from (f"{each.text} {each.command}".rstrip() for each in finding.steps)
+    yield from cause_lines(seen.found, seen.obstacles, seen.setup)
+    if plan.remedy is Remedy.ALIVE:
+        yield from _alive(plan, seen)
+    elif plan.remedy is Remedy.UNBLOCK:
+        yield from _unblock(seen)
+    elif plan.remedy is Remedy.WAIT:
         yield from _step(
             "The members are still reading their files or electing a leader. See zetcd status, and try again",
             seen.command,
@@ -82,9 +116,44 @@ def plan_lines(plan: Plan, seen: Situation) -> Iterator[str]:
     elif plan.remedy is Remedy.NONE:
         yield from _serving(plan, seen)
     else:
+        yield from _unknown(plan, seen)
         yield from _outcome(plan, seen)
         yield ""
         yield from _steps(plan, seen)
+
+
+def _alive(plan: Plan, seen: Situation) -> Iterator[str]:
+    yield f"The cluster is alive: {_names(plan.rivals)} is still growing, so other machines are accepting writes."
+    yield "A recovery here would start a second cluster and lose those writes, so no plan is offered."
+    if any(each.kinship is Kinship.LATER for each in seen.folders):
+        yield 'This member has been left out. See "Two histories" in: zetcd manual troubleshooting'
+    else:
+        yield "Start this member if it is stopped, and repair its connection to the others. It catches up by itself."
+    yield from _step(
+        "To see the cluster's state, run this on another member's machine", "zetcd status"
+    )
+
+
+def _unblock(seen: Situation) -> Iterator[str]:
+    for each in seen.obstacles.unreadable:
+        yield f"The data of {each} is unknown, and may be intact. A member locks its files while it starts or stops."
+    yield from _step(
+        "To lose nothing, remove the cause above, let the member start, and try again", seen.command
+    )
+    yield 'If the cause is permanent, see "Plan a recovery" in: zetcd manual troubleshooting'
+
+
+def _unknown(plan: Plan, seen: Situation) -> Iterator[str]:
+    """Name the sources that a plan would give up unseen."""
+    names = [*(each.label for each in unknown_members(seen.found)), *seen.obstacles.unreadable]
+    names += ["the archive"] if seen.is_archive_unknown else []
+    if not seen.found.members:
+        names.append("any other members")
+    if names and plan.remedy.loses_data:
+        yield f"These sources are unknown, and may have newer data: {', '.join(names)}."
+        yield f"To lose nothing, bring them back or wait for them, and then run: {seen.command}"
+        yield "A cluster that this machine cannot reach may still be serving, even if its archive is silent."
+        yield ""
 
 
 def _serving(plan: Plan, seen: Situation) -> Iterator[str]:
@@ -95,11 +164,16 @@ def _serving(plan: Plan, seen: Situation) -> Iterator[str]:
     state = "but it may have lost acknowledged writes" if rivals else "and needs no recovery"
     if not rivals and (seen.unread or plan.rivals):
         state = "but not every copy could be compared with it"
+    if not rivals and seen.rivalry is not None:
+        state = "but its clients may be divided between two clusters"
     yield f"The cluster has a quorum, {state}. For details, run: zetcdctl status"
     if absent := _names(each for each in seen.found.members if not each.is_running):
         yield f"If its disks are old copies, {absent} may have newer data. Start every member, and run this again."
     for each in rivals:
         yield f"To go back to the writes that only {_names([each])} may have: {seen.keeping(each)}"
+    yield (
+        'To undo a mistaken change or deletion, use zetcd backup revert. See "Undo a mistake" in: zetcd manual backups'
+    )
     # An only member has a quorum at any address.
     if (
         seen.config
@@ -121,7 +195,7 @@ def _choices(plan: Plan, seen: Situation) -> Iterator[str]:
 
 def _find(plan: Plan, seen: Situation) -> Iterator[str]:
     members = seen.found.members
-    if unheard := unheard_members(seen.found):
+    if unheard := list(seen.obstacles.unheard):
         yield unheard_text(unheard)
         return
     unknown = _names(each for each in members if each.recoverable is None)
@@ -191,9 +265,11 @@ def _steps(plan: Plan, seen: Situation) -> Iterator[str]:
         if seen.setup is None:
             yield f"{where}, set initial-cluster-state to existing, and list every member in initial-cluster."
         yield from seen.service_step(f"{where}, start the member", "start")
+    elif plan.remedy is Remedy.FORCE:
+        yield from _force(kept, seen)
     else:
         yield from seen.service_step("On every machine, stop the member", "stop")
-        yield from _force(kept, seen) if plan.remedy is Remedy.FORCE else _rejoin(kept, plan, seen)
+        yield from _rejoin(kept, plan, seen)
 
 
 def _rejoin(kept: Candidate, plan: Plan, seen: Situation) -> Iterator[str]:
@@ -210,6 +286,13 @@ def _rejoin(kept: Candidate, plan: Plan, seen: Situation) -> Iterator[str]:
 
 
 def _force(kept: Candidate, seen: Situation) -> Iterator[str]:
+    if not kept.data_dir and seen.config and seen.setup == SERVICE_CONFIG.parent:
+        # `init` and `join` use the same paths on every machine.
+        kept = replace(kept, data_dir=seen.config.data_dir, wal_dir=seen.config.wal_dir)
+    if not kept.data_dir:
+        yield from elsewhere_lines(kept)
+        return
+    yield from seen.service_step("On every machine, stop the member", "stop")
     key_file = seen.config.encryption_key_file if seen.config else ""
     key = f"ZETCD_ENCRYPTION_KEY_FILE={shlex.quote(key_file)} " if key_file else ""
     yield from _step(f"On {kept.label}, and nowhere else, run", key + force_line(kept))
@@ -239,7 +322,10 @@ def _move_line(directory: Path, suffix: str) -> str:
 
 def _move_aside(where: str, seen: Situation, suffix: str, *more: Path) -> Iterator[str]:
     config = seen.config
-    paths = [*more, *map(Path, (config.data_dir, config.wal_dir) if config else ["DIRECTORY"])]
+    if config is None:
+        yield f"{where}, move the member's data directory and its log aside."
+        return
+    paths = [*more, Path(config.data_dir), Path(config.wal_dir)]
     outer = [each for each in dict.fromkeys(paths) if set(each.parents).isdisjoint(paths)]
     moves = (_move_line(each, suffix) for each in outer)
     yield from _step(f"{where}, move the member's files aside, with that member's paths", *moves)

@@ -13,6 +13,7 @@ from typing import TYPE_CHECKING, Final
 import click
 import msgspec
 
+from zetcd.commands.full_disk import full_disks
 from zetcd.commands.json_option import json_option
 from zetcd.config import Config, config_from_table, load_config
 from zetcd.core.archive.times import time_text
@@ -96,16 +97,23 @@ def status_command(
     sys.exit(checked or code)
 
 
+def _query(config: Config) -> NodeReply:
+    reply = query_status(config)
+    if reply.status is not None:
+        return reply
+    return reply._replace(reason=". ".join((reply.reason, *full_disks(config))))
+
+
 def _replies(file: Path | None, data_dir: str | None, directory: Path | None) -> list[NodeReply]:
     if directory is not None:
         try:
-            return [query_status(each) for each in local_configs(directory)]
+            return [_query(each) for each in local_configs(directory)]
         except FileNotFoundError as error:
             raise click.UsageError(str(error)) from error
     if file is not None:
-        return [query_status(load_config(file))]
+        return [_query(load_config(file))]
     if data_dir is not None:
-        return [query_status(config_from_table({"data-dir": data_dir}))]
+        return [_query(config_from_table({"data-dir": data_dir}))]
     return query_default_nodes(_DEFAULT_CONFIG)
 
 
@@ -113,10 +121,10 @@ def query_default_nodes(usual_config: Path) -> list[NodeReply]:
     """Query the default nodes when no node is specified on the command line."""
     default = config_from_table({})
     if Path(default.data_dir).exists():
-        return [query_status(default)]
+        return [_query(default)]
     try:
         usual_config.read_bytes()
-        return [query_status(load_config(usual_config))]
+        return [_query(load_config(usual_config))]
     except FileNotFoundError:
         reason = f"no node is running on this machine, and {usual_config} does not exist"
         unfound = NodeReply(default.name, None, f"{query_status(default).reason}; {reason}")

@@ -9,22 +9,25 @@ import os
 import shlex
 import sys
 import time
-from collections.abc import Iterator
+from collections.abc import Iterator, Sequence
 from pathlib import Path
 from typing import TYPE_CHECKING, Final
 
 import click
 import msgspec
 
+from zetcd.commands.full_disk import full_disks
 from zetcd.commands.json_option import json_option
 from zetcd.commands.progress_bars import ProgressBars
 from zetcd.config import Config, config_from_table, load_config
+from zetcd.config.installation import setup_directory
 from zetcd.errors import ExitCode, InvalidArgument, ZetcdError, cause_of
 from zetcd.messages.request_text import printable
 
 # The modules that read a member's files are imported lazily, because `zetcd --help` loads this module.
 if TYPE_CHECKING:
     from zetcd.offline.candidates import Candidate, Candidates
+    from zetcd.offline.plan import Obstacles
 
 SERVICE_CONFIG: Final = Path("/etc/zetcd/config.toml")
 _DEFAULT_SOURCES: Final = (Path("default.zetcd"), SERVICE_CONFIG)
@@ -66,7 +69,7 @@ def survivor_command(sources: tuple[Path, ...], wal_dir: str | None, *, is_json:
         lines = (
             *format_table([_COLUMNS, *map(member_row, found.members)]),
             "",
-            *_conclusion(found, sources),
+            *_conclusion(found, sources[0], configs_of(sources, wal_dir)),
         )
         click.echo("\n".join(map(printable, lines)))
     sys.exit(ExitCode.OK if found.survivor else ExitCode.FAILED)
@@ -115,6 +118,22 @@ def config_of(source: Path, wal_dir: str | None) -> Config:
     return config
 
 
+def configs_of(sources: Sequence[Path], wal_dir: str | None) -> list[Config]:
+    """Return the configuration of each source that is not a report."""
+    return [config_of(e, wal_dir) for e in sources if e.is_dir() or e.suffix != ".json"]
+
+
+def obstacles_of(found: Candidates, configs: Sequence[Config]) -> Obstacles:
+    """Look for full disks on this machine, and for members that run unheard."""
+    from zetcd.offline.candidates import unheard_members  # noqa: PLC0415
+    from zetcd.offline.plan import Obstacles  # noqa: PLC0415
+
+    return Obstacles(
+        full_disks=tuple(text for each in configs for text in full_disks(each)),
+        unheard=() if found.has_quorum else tuple(unheard_members(found)),
+    )
+
+
 def format_table(rows: list[tuple[str, ...]]) -> Iterator[str]:
     """Yield the rows with their columns aligned."""
     widths = [max(map(len, column)) for column in zip(*rows, strict=True)]
@@ -133,44 +152,73 @@ def member_row(member: Candidate) -> tuple[str, ...]:
     return member.label, state, str(end.index), str(end.term), sources + lost
 
 
-def _conclusion(found: Candidates, sources: tuple[Path, ...]) -> Iterator[str]:
-    from zetcd.offline.candidates import unheard_members  # noqa: PLC0415
+def _conclusion(found: Candidates, source: Path, configs: Sequence[Config]) -> Iterator[str]:
+    """Yield the planner's advice in a short form, which ends with its command."""
+    from zetcd.offline.plan import Remedy, advise  # noqa: PLC0415
 
+    obstacles = obstacles_of(found, configs)
+    remedy = advise(found, (), obstacles, found.survivor or None).remedy
+    yield from cause_lines(found, obstacles, next(map(setup_directory, configs), None))
     if found.has_quorum:
         yield (
             "The cluster still has a quorum, so there is no need to select a survivor. For details, run: "
-            "zetcdctl status"
+            f"{'zetcdctl status' if remedy is Remedy.NONE else 'zetcd recover'}"
         )
         return
+    yield from _missing_reports(found)
+    if found.survivor:
+        yield from _divergence(*found.members)
+    if remedy is Remedy.START:
+        yield (
+            f"The data is intact, so nothing needs to be forced. Beginning with {found.members[0].label}, start "
+            "each member unless it runs."
+        )
+    elif remedy is Remedy.REJOIN:
+        yield from _advice_for_all(found, source)
+    elif remedy is Remedy.FORCE:
+        yield from _advice(found.members[0])
+    elif remedy is Remedy.FIND and obstacles.unheard:
+        yield unheard_text(list(obstacles.unheard))
+    elif remedy is Remedy.WAIT:
+        yield "A member has not reported its state, and may still be reading its files. Try again."
+    elif remedy is Remedy.UNBLOCK:
+        yield "To lose nothing, remove the cause above, and try again."
+    else:
+        yield "No survivor can be selected from these members. To see the other choices, run: zetcd recover"
+
+
+def _missing_reports(found: Candidates) -> Iterator[str]:
     unknown = [each for each in found.members if each.recoverable is None]
-    if unknown or len(found.members) == 1:
+    if unknown or (len(found.members) == 1 and not found.members[0].voters):
         names = ", ".join(each.label for each in unknown) or "If there are other members, they"
         yield (
-            f"{names} may have newer data. For each one whose disk still exists, run the following on that "
-            "member's host:"
+            f"{names} may have newer data. To lose nothing, start them. For each one that cannot start but whose "
+            "disk still exists, run the following on that member's host:"
         )
         yield "    zetcd survivor -w json > NAME.json"
         yield "Then rerun your original command, adding the JSON files as arguments."
         yield ""
-    if found.survivor:
-        yield from _divergence(*found.members)
-    if found.survivor and not unknown and len(found.members) > 1:
-        # Only a complete survey names the same survivor on every machine.
-        yield from _advice_for_all(found, sources[0])
-    elif found.survivor and (unheard := unheard_members(found)):
-        yield unheard_text(unheard)
-    elif found.survivor:
-        yield from _advice(found.members[0])
-    elif any(each.is_running for each in unknown):
-        yield (
-            "A survivor cannot be selected yet, because a running member has not reported its state. That "
-            "member may still be reading its files."
-        )
-    else:
-        yield (
-            "None of the listed members has any recoverable data. If there are no other members, restore from a "
-            "backup."
-        )
+
+
+def cause_lines(found: Candidates, obstacles: Obstacles, setup: Path | None) -> Iterator[str]:
+    """Name the causes that can be removed without any loss. ``setup`` is the directory that ``init`` wrote."""
+    from zetcd.offline.plan import expired_members  # noqa: PLC0415
+
+    yield from obstacles.full_disks
+    if names := " and ".join(each.label for each in expired_members(found)):
+        yield f"A certificate on {names} has expired, so the connections that use it fail."
+        if setup is None:
+            yield "Renew the certificates on every machine. For the procedure, see: zetcd manual troubleshooting"
+        else:
+            place = [] if setup == SERVICE_CONFIG.parent else ["--dir", str(setup)]
+            yield "On every machine, renew the certificates:"
+            yield f"    {shlex.join(['zetcd', 'renew', *place])}"
+
+
+def elsewhere_lines(kept: Candidate) -> Iterator[str]:
+    """Send the administrator to the machine of ``kept``, whose paths are not known here."""
+    yield f"On {kept.label}, while its member still runs, get the commands with that member's paths:"
+    yield f"    zetcd recover --keep {shlex.quote(kept.label)}"
 
 
 def _divergence(best: Candidate, *others: Candidate) -> Iterator[str]:
@@ -206,6 +254,10 @@ def _advice_for_all(found: Candidates, source: Path) -> Iterator[str]:
 
 
 def _advice(best: Candidate) -> Iterator[str]:
+    if not best.data_dir:
+        yield f"The best survivor is {best.label}. Continue only if quorum is permanently lost."
+        yield from elsewhere_lines(best)
+        return
     yield f"The best survivor is {best.label}. If quorum is permanently lost, stop all members."
     yield "Then run this on the survivor's host only. Each member that runs it becomes a separate cluster:"
     yield f"    {force_line(best)}"

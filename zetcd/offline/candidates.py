@@ -134,6 +134,9 @@ def _survey_member(member: Candidate, survey: Survey) -> Candidate:
 
 
 def _stopped_candidates(paths: MemberPaths, progress: Progress) -> Candidates:
+    # Since Python 3.14, `is_dir` takes a directory that it cannot reach for a missing one.
+    with suppress(FileNotFoundError, NotADirectoryError):
+        paths.wal_dir.stat()
     if not paths.wal_dir.is_dir():
         raise no_log(paths)
     with lock_directories(paths), closing(Survey(paths, progress)) as survey:

@@ -2,6 +2,9 @@
 
 Copies are compared by history, then by term and index. Revisions and times decide nothing, because some changes have
 no revision and log entries have no time. If the newest copy is unclear, the administrator chooses.
+
+Each source is present, absent or unknown. `advise` never takes an unknown source for an absent one, and is the only
+entry for the commands that give advice.
 """
 
 from __future__ import annotations
@@ -39,6 +42,19 @@ class ArchiveEnd(NamedTuple):
     #: The last known revision and time, or 0 and an empty string.
     revision: Revision = 0
     time: str = ""
+    #: Whether a cluster is still writing to the folder. False proves nothing, because a cluster may be idle.
+    is_growing: bool = False
+
+
+class Obstacles(NamedTuple):
+    """What hides a member's data, or keeps the member from using it."""
+
+    #: The sources on this machine that are locked or unreadable.
+    unreadable: tuple[str, ...] = ()
+    #: A description of each full disk.
+    full_disks: tuple[str, ...] = ()
+    #: The members that run, but were not compared.
+    unheard: tuple[Candidate, ...] = ()
 
 
 Copy = Candidate | ArchiveEnd
@@ -62,6 +78,15 @@ class Remedy(Enum):
     #: One member continues alone.
     FORCE = auto()
     RESTORE = auto()
+    #: The archive shows that the cluster runs where this machine cannot see it.
+    ALIVE = auto()
+    #: The administrator must first remove a known cause, which loses nothing.
+    UNBLOCK = auto()
+
+    @property
+    def loses_data(self) -> bool:
+        """Whether a plan of this kind can lose acknowledged writes."""
+        return self in (Remedy.REFILL, Remedy.REJOIN, Remedy.FORCE, Remedy.RESTORE)
 
 
 class Plan(NamedTuple):
@@ -91,6 +116,55 @@ def _is_serving(member: Candidate, found: Candidates) -> bool:
     has_leader = member.recoverable is None and any(each.contradicts for each in found.members)
     is_excluded = member.contradicts or codes.LOGS_OUTDATED in member.findings
     return member.is_running and not is_excluded and (found.has_quorum or has_leader)
+
+
+def expired_members(found: Candidates) -> list[Candidate]:
+    """Return the members that report an expired certificate."""
+    return [each for each in found.members if codes.CERTIFICATE_EXPIRED in each.findings]
+
+
+def unknown_members(found: Candidates) -> list[Candidate]:
+    """Return the members whose data could not be read, except those that are known to serve."""
+    return [e for e in found.members if e.recoverable is None and not _is_serving(e, found)]
+
+
+def unexplained_folders(found: Candidates, folders: Sequence[ArchiveEnd]) -> list[ArchiveEnd]:
+    """Return the folders that only an unseen part of this cluster, or its successor, could still be writing to."""
+    if any(_is_serving(each, found) for each in found.members):
+        return [each for each in folders if each.kinship is Kinship.LATER]
+    last = max((end_of(each).index for each in found.members), default=0)
+    return [
+        each
+        for each in folders
+        if each.kinship is not Kinship.EARLIER
+        and (each.kinship is not Kinship.SAME or each.last_entry > last)
+    ]
+
+
+def advise(
+    found: Candidates, folders: Sequence[ArchiveEnd], obstacles: Obstacles, keep: str | None = None
+) -> Plan:
+    """Return the plan for the copy ``keep``, or for the newest copy, unless something speaks against it.
+
+    Raises:
+        InvalidArgument: no single copy with data is called ``keep``.
+    """
+    try:
+        plan = propose(found, folders) if keep is None else plan_for(keep, found, folders)
+    except InvalidArgument:
+        if not obstacles.unreadable:
+            raise
+        return Plan(Remedy.UNBLOCK)
+    if plan.remedy is Remedy.NONE:
+        return plan
+    if growing := tuple(each for each in unexplained_folders(found, folders) if each.is_growing):
+        return Plan(Remedy.ALIVE, rivals=growing)
+    if plan.remedy is Remedy.FORCE and obstacles.unheard:
+        plan = plan._replace(remedy=Remedy.FIND)
+    is_blocked = keep is None and (obstacles.unreadable or obstacles.full_disks)
+    if is_blocked or (plan.remedy is Remedy.FIND and expired_members(found)):
+        return plan._replace(remedy=Remedy.UNBLOCK)
+    return plan
 
 
 def propose(found: Candidates, folders: Sequence[ArchiveEnd]) -> Plan:

@@ -45,6 +45,10 @@ ALTERNATIVES_HINT: Final = (
 _FILES: Final = OSFileSystem()
 
 
+class LogAbsent(DataDirMismatch):
+    """Raised when a directory could be read, and has no log."""
+
+
 def why_untrusted(paths: MemberPaths, progress: Progress = no_progress) -> str:
     """Return the reason why a stopped member's store cannot be trusted, or an empty string if it is trustworthy."""
     if not (paths.store_dir / TABLES_NAME).exists():
@@ -75,7 +79,7 @@ def read_verified_log(paths: MemberPaths, progress: Progress = no_progress) -> L
 
 def no_log(paths: MemberPaths) -> DataDirMismatch:
     """Return the error to raise when a directory does not contain a member's log."""
-    return DataDirMismatch(
+    return LogAbsent(
         f"no write-ahead log found in {paths.wal_dir}; specify the member's data directory, and also pass "
         "--wal-dir if the log is stored elsewhere"
     )

@@ -11,7 +11,7 @@ from zetcd.errors import InvalidArgument
 from zetcd.health.survivor import BUMP_REVISION, revision_increase
 from zetcd.messages.recovery import Recoverable
 from zetcd.offline.candidates import Candidate, Candidates, merge_candidates
-from zetcd.offline.plan import ArchiveEnd, Kinship, Remedy, plan_for, propose
+from zetcd.offline.plan import ArchiveEnd, Kinship, Obstacles, Remedy, advise, plan_for, propose
 
 
 def member(name, index, *starts, is_intact=False, findings=()):
@@ -125,3 +125,27 @@ def test_a_copy_from_before_the_cluster_grew_is_not_simply_started():
 def test_a_learner_does_not_replace_a_lost_voter():
     found = cluster(Candidate("a", "a"), intact("b", 37, "ab"), intact("c", 37, "ab"))
     assert plan_for("b", found, []).remedy is Remedy.FORCE
+
+
+@pytest.mark.parametrize("keep", [None, "a", "x"])
+@pytest.mark.parametrize("members", [OLD, (OLD[0], Candidate("b"), Candidate("c"))])
+@pytest.mark.parametrize("kinship", Kinship)
+def test_growth_withholds_every_plan_unless_it_is_a_replaced_clusters(keep, members, kinship):
+    folder = ArchiveEnd("x", kinship, 99, is_growing=True)
+    plan = advise(cluster(*members), [folder], Obstacles(), keep)
+    assert (plan.remedy is Remedy.ALIVE) == (kinship is not Kinship.EARLIER)
+
+
+def test_old_copies_that_serve_and_archive_can_still_be_replaced():
+    folders = [
+        ArchiveEnd("x", Kinship.FORK, 99),
+        ArchiveEnd("y", Kinship.SAME, 41, is_growing=True),
+    ]
+    plan = advise(cluster(*OLD, has_quorum=True), folders, Obstacles(), "x")
+    assert plan.remedy is Remedy.RESTORE
+
+
+@pytest.mark.parametrize("obstacles", [Obstacles(unreadable=("d",)), Obstacles(full_disks=("d",))])
+def test_only_a_choice_overrides_an_obstacle(obstacles):
+    assert advise(cluster(*OLD), [], obstacles).remedy is Remedy.UNBLOCK
+    assert advise(cluster(*OLD), [], obstacles, "c").remedy is Remedy.REJOIN
