@@ -17,12 +17,14 @@ from typing import Final
 import structlog
 from msgspec.structs import replace
 
+from zetcd.backup.activity import find_rivalry
 from zetcd.backup.archiver import Archiver, LogReplaced
 from zetcd.backup.base_schedule import with_jitter
 from zetcd.backup.prove import prove_with_checkpoint
 from zetcd.backup.prune import prune
 from zetcd.backup.survey import Survey, survey
 from zetcd.common.scalars import Index
+from zetcd.core.archive.growth import Rivalry
 from zetcd.core.archive.retention import Retention
 from zetcd.core.archive.summary import ArchiveSummary
 from zetcd.core.archive.times import parse_time
@@ -38,6 +40,8 @@ _LISTING_SECONDS_PER_SEGMENT: Final = 0.05
 _LISTING_WAIT_SECONDS: Final = 0.2
 #: An archive with up to this many segments is also listed and pruned after each base backup.
 _SMALL_SEGMENTS_MAX: Final = 1000
+#: The interval between checks for a replaced cluster that still accepts writes.
+_RIVALRY_SECONDS: Final = 30.0
 #: The maximum clock skew between members before a warning is logged.
 _CLOCK_SECONDS_MAX: Final = 60.0
 #: The maximum interval between pruning runs. This is also the maximum delay before a failed trial restore is retried.
@@ -75,7 +79,9 @@ class ArchiveMaintenance:
         self._scratch = scratch
         self._destination = destination
         self._every_seconds = every_seconds
-        self._threads = ThreadPoolExecutor(2)
+        self._threads = ThreadPoolExecutor(3)
+        self._rivalry_check: Future[Rivalry | None] | None = None
+        self._rivalry_at = 0.0
         self._listing: Future[Survey] | None = None
         self._is_small = True
         self._stop = Event()
@@ -116,6 +122,7 @@ class ArchiveMaintenance:
                 break
             if self._running is not None or not self._begin_task(archiver, now) or not waits:
                 break
+        self._check_rivalry(archiver, now, waits=waits)
         self._publish(archiver)
         return bool(archiver.bases.requested_index or self._proof_index)
 
@@ -141,6 +148,14 @@ class ArchiveMaintenance:
                 "the clock has jumped ahead; pruning is paused for the --keep period or until a restart",
                 seconds=round(jump),
             )
+
+    def _check_rivalry(self, archiver: Archiver, now: float, *, waits: bool) -> None:
+        """Look at the other folders of an archive of ``zetcd init``, in a thread, if that is due."""
+        if self._why_unrestorable and self._rivalry_check is None and now >= self._rivalry_at:
+            self._rivalry_at = now + _RIVALRY_SECONDS
+            store = archiver.archive.store
+            self._rivalry_check = self._threads.submit(find_rivalry, store, time.time())
+            wait([self._rivalry_check], None if waits else 0)
 
     def _list_if_due(self, archiver: Archiver, now: float, *, waits: bool) -> bool:
         """Start or finish a listing, and return whether none is in progress."""
@@ -260,8 +275,12 @@ class ArchiveMaintenance:
         directory = archiver.paths.wal_dir
         failing = (*self._failures, *([BASE_TASK] if archiver.bases.failure else []))
         before = read_summary(directory) or ArchiveSummary()
+        rivalry = before.rivalry
+        if self._rivalry_check and self._rivalry_check.done():
+            rivalry, self._rivalry_check = self._rivalry_check.result(), None
         summary = replace(
             self._summary or before,
+            rivalry=rivalry,
             folder=before.folder,
             is_disputed=before.is_disputed,
             error="",

@@ -173,6 +173,11 @@ class StoredArchive:
         """The name of the archive's folder."""
         return self._folder.removesuffix("/")
 
+    @property
+    def store(self) -> ObjectStore:
+        """The object store, which also contains the folders of other clusters."""
+        return self._store
+
     def of_history(self, history: str) -> StoredArchive:
         """Return the archive for a later history with the same cluster id."""
         return StoredArchive(self._store, self.cluster_id, self.keys, history)

@@ -43,6 +43,11 @@ class ArchiveCondition(Message, frozen=True):
     disputed_line: str = ""
     #: Why the recovery file of ``zetcd init`` cannot restore from the archive. It never includes paths or URLs.
     unrestorable: str = ""
+    #: The folder of a replaced cluster that still accepts writes (`zetcd.core.archive.growth.Rivalry`), the folder of
+    #: its replacement, and this member's folder. All are empty if there is no such cluster.
+    replaced_folder: str = ""
+    latest_folder: str = ""
+    own_folder: str = ""
 
 
 class ArchiveRecord(Message, frozen=True):

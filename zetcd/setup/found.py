@@ -9,21 +9,22 @@ requests with authentication disabled.
 from __future__ import annotations
 
 import time
-from collections.abc import Callable
-from contextlib import suppress
+from collections.abc import Callable, Iterator
+from contextlib import contextmanager, suppress
 from functools import partial
 from pathlib import Path
 from typing import Final, NamedTuple
 
 from msgspec.structs import replace
 
-from zetcd.backup import catalog
+from zetcd.backup import activity, catalog
 from zetcd.backup.lines import last_time
 from zetcd.backup.points import RestorePoint, RestoreTarget, find
 from zetcd.backup.replay import ArchiveReplay, Progress
 from zetcd.backup.repository import ArchiveKeys, StoredArchive
 from zetcd.backup.restore import restore
 from zetcd.backup.stores.age_keys import Identities
+from zetcd.backup.stores.object_store import ObjectStore
 from zetcd.config import Config
 from zetcd.config.loading import contains_log
 from zetcd.core.apply import Identity
@@ -45,6 +46,8 @@ from zetcd.setup.standby.region import Primary
 #: The amount added to the revision during a restore. Clients may have seen revisions that never reached the archive,
 #: and those numbers must not be reused.
 _REVISION_BUMP: Final = 1_000_000_000
+#: A restore watches the archive until its last revision is this old. A busy cluster uploads another one sooner.
+_QUIET_SECONDS: Final = 20.0
 #: The file that contains the `RestoreOptions.selection` with which this machine was restored.
 _SELECTION_NAME: Final = "restored-with"
 
@@ -106,12 +109,32 @@ def init_restored(
     else:
         if secret is None:
             install.require_no_data(config)
-        recovery.require_not_moved(recovery.open_archive(access), order.recovery_file)
+        store = recovery.open_archive(access)
+        recovery.require_not_moved(store, order.recovery_file)
         check_machine(config)
-        secret, make_data = _plan_restore(host, config, access, order, progress)
-        _prepare(host, access)
-        _bootstrap(host, secret, planned, make_data)
+        with _warning_of_growth(store):
+            secret, make_data = _plan_restore(host, config, access, order, progress)
+            _prepare(host, access)
+            _bootstrap(host, secret, planned, make_data)
     _print_summary(host, config, order.recovery_file)
+
+
+@contextmanager
+def _warning_of_growth(store: ObjectStore) -> Iterator[None]:
+    """Warn if a cluster archives new writes during the restore. Any waiting comes last, so no outage is prolonged."""
+    began = time.time()
+    ends = activity.read_ends(store, (each.archive for each in catalog.archives_in(store)), began)
+    yield
+    last = max((each.growth.gained_ms for each in ends), default=0) / 1000
+    seconds = min(last + _QUIET_SECONDS, began + activity.WATCH_SECONDS) - time.time()
+    if seconds >= 1:
+        print_line(f"Checking for {seconds:.0f} s that no other cluster writes to the archive")
+    for each in activity.growing(store, ends, min(seconds, activity.WATCH_SECONDS)):
+        print_line(
+            f"Warning: cluster {each.name} is alive, although this machine cannot reach it. Its archive has just "
+            f"grown to revision {each.growth.revision}, and a restored cluster does not receive its writes. Keep "
+            'only one of them running. See "If the lost machines return" in: zetcd manual setup'
+        )
 
 
 def _skip_repeated_restore(host: Host, order: RestoreOptions) -> None:

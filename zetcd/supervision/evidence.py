@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import time
 from collections.abc import Callable, Iterable, Mapping
 from typing import Final
 
@@ -81,6 +82,10 @@ class ArchiverMonitor:
             every = summary.every_seconds
         allowed = _DEFAULT_ARCHIVE_INTERVAL_SECONDS if every is None else every or _ONCE_SECONDS
         is_behind = lag_seconds >= allowed + _LATE_SECONDS
+        # The evidence expires here, because the archiver that found it may have stopped.
+        rivalry = summary.rivalry
+        if rivalry and not rivalry.is_recent(time.time()):
+            rivalry = None
         return ArchiveCondition(
             int(lag_seconds) if is_behind else 0,
             int(silent) if every and silent >= _SILENT_SECONDS else 0,
@@ -88,6 +93,9 @@ class ArchiverMonitor:
             error=summary.error if is_behind or summary.has_exited else "",
             disputed_line=exact_name_of(summary.folder) if summary.is_disputed else "",
             unrestorable=summary.unrestorable,
+            replaced_folder=rivalry.earlier if rivalry else "",
+            latest_folder=rivalry.latest if rivalry else "",
+            own_folder=exact_name_of(summary.folder) if rivalry else "",
         )
 
 

@@ -10,9 +10,11 @@ from pathlib import Path
 
 import pytest
 
+from bench.aged_archive import Age, write_aged
 from tests.unit.setup.hosts import state, verifies, zetcd
 from zetcd.backup.continuity import MemberNotReady
 from zetcd.backup.lines import choose
+from zetcd.backup.points import RestoreTarget
 from zetcd.backup.recoverable import mounted_archive, why_unrestorable
 from zetcd.backup.repository import StoredArchive
 from zetcd.backup.stores.directory import DirectoryStore
@@ -22,9 +24,12 @@ from zetcd.config.installation import archive_target, setup_directory
 from zetcd.config.shared import changed_settings
 from zetcd.core.archive.manifests import HistoryRecord
 from zetcd.core.archive.retention import Retention
+from zetcd.core.archive.segment import DIGEST_AT_START, Timestamp
+from zetcd.messages.raft import EntryType, LogEntry
 from zetcd.runtime.tls.certificate_files import certificate_files
-from zetcd.setup import recovery, units
+from zetcd.setup import found, recovery, units
 from zetcd.setup.credentials import renew_certificates
+from zetcd.setup.host import Host
 from zetcd.setup.member_config import member_address_of, with_shared
 from zetcd.setup.secret import DAY_SECONDS, own_secret
 
@@ -217,3 +222,23 @@ def test_a_restore_does_not_default_to_a_fork_that_nobody_chose(host, tmp_path, 
     assert "no base backup" in restore(host, *port, "--cluster", later.name).output
     choose(later)
     assert "no base backup" in restore(host, *port).output
+
+
+@pytest.mark.parametrize("is_alive", [True, False])
+def test_a_restore_succeeds_and_warns_if_the_archive_grows(host, tmp_path, capsys, is_alive):
+    (secret, config), now = state(host), int(time.time() * 1000) + 60_000
+    write_aged(tmp_path / "aged", Age().times(0.002), secret.cluster_id, None)
+    shutil.copytree(tmp_path / "aged", tmp_path / "archive", dirs_exist_ok=True)
+    folder = StoredArchive(DirectoryStore(tmp_path / "archive"), secret.cluster_id)
+    index = folder.contents().newest.last + 1
+
+    def write_meanwhile(_):
+        if is_alive:
+            seen = Timestamp(now - 1000, now, index, 987_654)
+            folder.put_segment([LogEntry(EntryType.NORMAL, 1, index)], DIGEST_AT_START, (seen,))
+
+    order = found.RestoreOptions(host.recovery_file, "", "", lambda _: RestoreTarget(), "")
+    new = Host.of(tmp_path / "b")
+    new.directory.mkdir()
+    found.init_restored(new, member_address_of(config), order, write_meanwhile)
+    assert (state(new)[0].restores, "987654" in capsys.readouterr().out) == (1, is_alive)

@@ -2,8 +2,11 @@
 
 from __future__ import annotations
 
+import time
+
 import pytest
 
+from zetcd.core.archive.growth import Rivalry
 from zetcd.core.archive.summary import ArchiveSummary
 from zetcd.health.verdict.evidence import Cause
 from zetcd.messages.health import ArchiveCondition, ReplicatorReport, StandbyCondition, WriteFailure
@@ -82,3 +85,9 @@ def test_a_replicator_that_falls_silent_counts_as_absent_and_its_lag_grows():
         20_030, "standby-no-replicator"
     )
     assert watch.condition("", 22) is None
+
+
+@pytest.mark.parametrize(("age", "reported"), [(0, "a-1"), (601, "")])
+def test_evidence_of_a_replaced_cluster_expires_without_the_archiver(age, reported):
+    summary = ArchiveSummary(rivalry=Rivalry("a-1", "b-1", int(time.time() - age) * 1000))
+    assert after(ArchiverMonitor(lambda: summary), 1).replaced_folder == reported

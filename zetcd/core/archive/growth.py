@@ -29,6 +29,8 @@ class Growth(NamedTuple):
     gained_ms: int = 0
     #: The cluster accepted a write after this time.
     alive_ms: int = 0
+    #: The time of the last entry, which may have no revision of its own.
+    end_ms: int = 0
 
     def is_recent(self, now: float) -> bool:
         """Return whether the revision is recent at the Unix time ``now``."""
@@ -36,7 +38,7 @@ class Growth(NamedTuple):
 
     def continues(self, before: Growth) -> bool:
         """Return whether the cluster has accepted writes after those of an earlier reading."""
-        return self.revision > before.revision and self.alive_ms > before.gained_ms
+        return self.revision > before.revision and self.alive_ms > before.end_ms
 
 
 class Rivalry(msgspec.Struct, frozen=True):
@@ -59,21 +61,23 @@ def _is_recent(wall_ms: int, now: float) -> bool:
 
 def growth_of(newest_first: Iterable[Timestamp], now: float) -> Growth:
     """Summarize a folder's timestamps, consuming no more of them than necessary."""
-    revision = alive_ms = since_ms = 0
+    revision = alive_ms = since_ms = end_ms = 0
     later: Timestamp | None = None
     polls: set[int] = set()
     for each in newest_first:
+        end_ms = end_ms or each.wall_ms
         if each.revision:
             if later is not None and later.revision > each.revision:
                 polls.add(later.wall_ms)
                 alive_ms = max(alive_ms, since_ms)
             revision, later = revision or each.revision, each
             if len(polls) == _POLLS_MIN:
-                return Growth(revision, max(polls), max(alive_ms, min(polls)))
+                alive_ms = max(alive_ms, min(polls))
+                break
             if each.wall_ms / 1000 <= now - RECENT_SECONDS:
                 break
         # A timestamp without a revision may hide the write, so the earliest bound applies.
         since_ms = each.since_ms
     if later is not None and not polls and _is_recent(later.wall_ms, now):
         polls.add(later.wall_ms)
-    return Growth(revision, max(polls, default=0), alive_ms)
+    return Growth(revision, max(polls, default=0), alive_ms, end_ms)

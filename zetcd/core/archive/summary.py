@@ -12,6 +12,7 @@ from typing import Final
 import msgspec
 
 from zetcd.common.scalars import Index, Revision
+from zetcd.core.archive.growth import Rivalry
 from zetcd.core.archive.times import time_text
 
 #: Name of the summary file in the log directory.
@@ -56,6 +57,8 @@ class ArchiveSummary(msgspec.Struct, frozen=True):
     needs_recovery_file: bool = False
     #: The archiver's retention flags, or None if the summary was written by an earlier version.
     retention: str | None = None
+    #: The archiver's evidence that a replaced cluster still accepts writes.
+    rivalry: Rivalry | None = None
 
     @property
     def proof_text(self) -> str:

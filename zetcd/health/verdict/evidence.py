@@ -7,7 +7,10 @@ from collections.abc import Iterator
 from enum import StrEnum
 from typing import Final
 
+from msgspec.structs import replace
+
 from zetcd.health.verdict import Finding, MemberHealth, MemberState, Severity, Step, codes
+from zetcd.health.verdict.rivalry import rivalry_finding
 from zetcd.health.verdict.roster import Roster
 from zetcd.health.verdict.service import READ_LOG, RESTART_ARCHIVER
 from zetcd.health.words import join_names, label, timestamp
@@ -118,13 +121,15 @@ def backup_findings(roster: Roster) -> Iterator[Finding]:
         and (archive := roster.reports[member.id].condition.archive) is not None
     }
     yield from _dispute(archives)
+    if seen := next((each for each in archives.values() if each.replaced_folder), None):
+        yield rivalry_finding(seen.replaced_folder, seen.latest_folder, seen.own_folder)
     if not roster.has_quorum or roster.is_stalled:
         # Archive lag is misleading while the cluster cannot commit, because it includes uncommitted entries.
         return
     if not archives or not any(e.condition.archive_record.index for e in roster.reports.values()):
         yield from _lost_archiver(roster)
     yield from _unrestorable(archives)
-    current = [member for member, archive in archives.items() if archive == ArchiveCondition()]
+    current = [member for member, archive in archives.items() if _is_up_to_date(archive)]
     for member, archive in archives.items():
         if archive.behind_seconds or archive.silent_seconds or archive.error:
             yield _backup(member, archive, current)
@@ -136,6 +141,12 @@ def backup_findings(roster: Roster) -> Iterator[Finding]:
         step = Step('Save a snapshot. Then see "Run a trial restore" in `zetcd manual backups`.')
         ids = tuple(each.id for each in failed)
         yield Finding(codes.BACKUP_PROOF_FAILED, Severity.WARNING, text, (step,), ids)
+
+
+def _is_up_to_date(archive: ArchiveCondition) -> bool:
+    # What another cluster does says nothing about this archiver.
+    own = replace(archive, replaced_folder="", latest_folder="", own_folder="")
+    return own == ArchiveCondition()
 
 
 def _dispute(archives: dict[MemberHealth, ArchiveCondition]) -> Iterator[Finding]:

@@ -251,3 +251,17 @@ def test_a_version_that_is_only_inferred_from_the_formats_is_not_shown():
     verdict = assess(replace(view, versions=((0xA2, inferred), (0xA3, "0.6.0"))), NOW)
     assert [each.is_version_assumed for each in verdict.members] == [False, True, False]
     assert (inferred in verdict_text(verdict), "0.6.0" in verdict_text(verdict)) == (False, True)
+
+
+@pytest.mark.parametrize("own", ["a-1", "b-1"])
+def test_one_member_that_sees_a_replaced_cluster_write_causes_a_warning(own):
+    def with_archive(archive):
+        return lambda report: replace(report, condition=replace(report.condition, archive=archive))
+
+    # 0.7.0 sends six fields.
+    stopped = msgspec.convert([0, 30, False, "", "", ""], ArchiveCondition)
+    seen = ArchiveCondition(replaced_folder="a-1", latest_folder="b-1", own_folder=own)
+    verdict = verdict_with(serving, with_archive(stopped), with_archive(seen))
+    found = [(each.code, each.severity.value) for each in verdict.findings]
+    assert found == [("replaced-cluster-active", "warning"), ("backup-stopped", "note")]
+    assert f"{own} (this cluster)" in verdict.findings[0].text
