@@ -27,12 +27,13 @@ from typing import Final
 
 from msgspec.structs import replace
 
+from zetcd.common.revisions import DEFAULT_BUMP
 from zetcd.common.scalars import NodeID, Revision
 from zetcd.messages.standby import Phase, StandbyRecord, SwitchAction, SwitchRequest
 
 #: Number of revisions that a forced promotion skips. This is more than the source could have written since the last
 #: contact.
-FORCED_REVISIONS: Final = 1_000_000_000
+FORCED_REVISIONS: Final = DEFAULT_BUMP
 
 #: The phase that a standby or primary must be in for each action. FORCE is allowed in any phase.
 _REQUIRED_PHASE: Final = {

@@ -17,15 +17,14 @@ from typing import Final, TypeVar
 
 from msgspec.structs import replace
 
+from zetcd.common.revisions import DEFAULT_BUMP
 from zetcd.common.scalars import Index, Term
 from zetcd.messages.raft import BOOTSTRAP_TERM, HistoryState
 from zetcd.messages.recovery import Recoverable
 
 _Key = TypeVar("_Key")
 
-#: The default revision bump. It corresponds to about one day at 10,000 writes per second, which is more than a survivor
-#: could have missed.
-BUMP_REVISION: Final = 1_000_000_000
+BUMP_REVISION: Final = DEFAULT_BUMP
 #: The maximum revision bump. It is well below 2**53, beyond which JavaScript clients cannot represent integers exactly.
 BUMP_REVISION_MAX: Final = 10**15
 #: The beginning of 2026 in Unix time.

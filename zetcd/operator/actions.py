@@ -10,11 +10,12 @@ from typing import Final
 
 from msgspec import Struct
 
+from zetcd.common.revisions import DEFAULT_BUMP
 from zetcd.messages.cluster import AlarmMember
 from zetcd.operator.spec import Json, Restore, Template
 from zetcd.operator.world import Claim, Orphan, Pod, Record
 
-BUMP: Final = 1_000_000_000
+BUMP: Final = DEFAULT_BUMP
 
 
 class Action(Struct, frozen=True):

@@ -25,6 +25,7 @@ from zetcd.backup.repository import ArchiveKeys, StoredArchive
 from zetcd.backup.restore import restore
 from zetcd.backup.stores.age_keys import Identities
 from zetcd.backup.stores.object_store import ObjectStore
+from zetcd.common.revisions import DEFAULT_BUMP
 from zetcd.config import Config
 from zetcd.config.loading import contains_log
 from zetcd.core.apply import Identity
@@ -43,9 +44,6 @@ from zetcd.setup.report import SetupError, print_line
 from zetcd.setup.secret import ArchiveAccess, ClusterSecret, new_secret
 from zetcd.setup.standby.region import Primary
 
-#: The amount added to the revision during a restore. Clients may have seen revisions that never reached the archive,
-#: and those numbers must not be reused.
-_REVISION_BUMP: Final = 1_000_000_000
 #: A restore watches the archive until its last revision is this old. A busy cluster uploads another one sooner.
 _QUIET_SECONDS: Final = 20.0
 #: The file that contains the `RestoreOptions.selection` with which this machine was restored.
@@ -267,7 +265,7 @@ def _plan_restore(
 
     def make_data() -> None:
         host.write(host.directory / _SELECTION_NAME, order.selection, FileMode.ADMINISTRATOR)
-        revision = restore(archive, point, config, _REVISION_BUMP, progress, above=above)
+        revision = restore(archive, point, config, DEFAULT_BUMP, progress, above=above)
         end = f"The archive ends at {time_text(last)}." if (last := last_time(archive)) else ""
         print_line(f"  restored revision {revision} of cluster {archive.name}. {point.note or end}")
 
