@@ -157,4 +157,4 @@ def test_members_join_and_one_is_replaced(site, tmp_path):
     site.type("b", "join a/join.secret")
     for name in "ab":
         assert read_secret(tmp_path / name / "join.secret").archive.variables == {"EDITED_ON": name}
-    assert (tmp_path / "b/archive.env").read_text() == 'EDITED_ON="b"\n'
+    assert (tmp_path / "b/archive.env").read_text().splitlines()[1:] == ['EDITED_ON="b"']

@@ -9,6 +9,7 @@ import re
 from pathlib import Path
 from typing import Final, NamedTuple
 
+from zetcd.common.saved_text import plain_text
 from zetcd.config.tree import Config
 
 #: The environment file that contains the object store credentials. Only root can read it.
@@ -43,7 +44,8 @@ def setup_directory(config: Config) -> Path | None:
 def archive_target(directory: Path) -> ArchiveTarget | None:
     """Return the archive's target, or None if no command of this release has recorded it yet."""
     try:
-        lines = re.findall(r'^(\w+)="(.*)"$', (directory / TARGET_NAME).read_text(), re.MULTILINE)
+        text = plain_text((directory / TARGET_NAME).read_bytes())
+        lines = re.findall(r'^[ \t]*(\w+)="(.*)"[ \t]*$', text, re.MULTILINE)
         values = {name: re.sub(r"\\(.)", r"\1", value) for name, value in lines}
         return ArchiveTarget(values[URL_VARIABLE], values[RECIPIENT_VARIABLE])
     except (OSError, ValueError, KeyError):

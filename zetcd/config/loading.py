@@ -5,7 +5,6 @@ This is the only module that depends on the environment. It looks up the tempora
 
 from __future__ import annotations
 
-import codecs
 import dataclasses
 import hashlib
 import os
@@ -18,6 +17,7 @@ from collections.abc import Mapping
 from pathlib import Path
 from typing import Final
 
+from zetcd.common.saved_text import decode_text, with_newlines
 from zetcd.config.cross_checks import needed_limits, validate, validate_initial_member
 from zetcd.config.rules import Section, format_value, key_of, read_section, unknown_key
 from zetcd.config.tree import SECTIONS, Config
@@ -50,15 +50,6 @@ _LISTS: Final = (
     ("listen_metrics_urls", ""),
 )
 _PORT_0: Final = re.compile(r"(?<=:)0(?=/?(?:,|$))")
-#: Byte-order marks and their encodings. Longer marks are listed first because a shorter mark can be a prefix of a
-#: longer one.
-_BYTE_ORDER_MARKS: Final = (
-    (codecs.BOM_UTF32_LE, "utf-32-le"),
-    (codecs.BOM_UTF32_BE, "utf-32-be"),
-    (codecs.BOM_UTF8, "utf-8"),
-    (codecs.BOM_UTF16_LE, "utf-16-le"),
-    (codecs.BOM_UTF16_BE, "utf-16-be"),
-)
 
 
 def read_text(path: Path) -> str:
@@ -70,27 +61,7 @@ def read_text(path: Path) -> str:
         OSError: the file cannot be read.
         ValueError: the file cannot be decoded. The message includes the line number.
     """
-    content = path.read_bytes()
-    mark, encoding = next(
-        ((mark, encoding) for mark, encoding in _BYTE_ORDER_MARKS if content.startswith(mark)),
-        (b"", _guess_encoding(content)),
-    )
-    content = content[len(mark) :]
-    try:
-        text = content.decode(encoding)
-    except UnicodeDecodeError as error:
-        line = content.count(b"\n", 0, error.start) + 1
-        raise ValueError(
-            f"line {line} is not valid {encoding.upper()}: unexpected byte 0x{content[error.start]:02x}"
-        ) from None
-    return text.replace("\r\n", "\n").replace("\r", "\n")
-
-
-def _guess_encoding(content: bytes) -> str:
-    """Guess the encoding of a file without a byte-order mark, assuming that its first character is ASCII."""
-    if content[1:2] == b"\0":
-        return "utf-16-le"
-    return "utf-16-be" if content[:1] == b"\0" else "utf-8"
+    return with_newlines(decode_text(path.read_bytes()))
 
 
 def _section_hints() -> dict[str, str]:

@@ -11,6 +11,7 @@ from typing import Final
 from msgspec.structs import replace
 
 from zetcd.backup.maintenance import BASE_TASK
+from zetcd.common.saved_text import plain_text
 from zetcd.config import Config
 from zetcd.config.installation import (
     CREDENTIALS_NAME,
@@ -35,6 +36,9 @@ _FAILING_SECONDS: Final = 20.0
 _SUCCESS_SECONDS: Final = 900.0
 _PROGRESS_SECONDS: Final = 15.0
 _POLL_SECONDS: Final = 0.5
+#: The first line of the files that administrators edit. systemd and shells lose a line that follows a byte-order mark.
+_HEADING: Final = "# Save this file as UTF-8 without a byte-order mark.\n"
+_UNDECODABLE: Final = "\N{REPLACEMENT CHARACTER}"
 #: A variable in an environment file. Its value has double quotes, single quotes or none.
 _ASSIGNMENT: Final = re.compile(
     r"""(?m)^\s*(?:export )?(\w+) *= *(?:"((?:\\.|[^"\\])*)"|'([^']*)'|(.*))"""
@@ -50,18 +54,26 @@ def write_target(host: Host, access: ArchiveAccess) -> None:
 def write_variables(host: Host, access: ArchiveAccess) -> None:
     """Write the files from which the archiver learns its credentials, URL and public key."""
     write_target(host, access)
-    credentials = environment_text(access.variables)
+    credentials = _editable_text(access.variables)
     host.write(host.directory / CREDENTIALS_NAME, credentials, FileMode.ADMINISTRATOR)
+
+
+def _editable_text(variables: dict[str, str]) -> str:
+    return _HEADING + environment_text(variables) if variables else ""
 
 
 def with_edits(host: Host, secret: ClusterSecret) -> ClusterSecret:
     """Return the secret with the credentials that the archiver uses, which an administrator may have edited."""
     path = host.directory / CREDENTIALS_NAME
-    text = path.read_text() if path.exists() else ""
+    text = plain_text(path.read_bytes()).removeprefix(_HEADING) if path.exists() else ""
     if not text.strip() or text == environment_text(secret.archive.variables):
         return secret
     variables = {}
     for name, double, single, bare in _ASSIGNMENT.findall(text):
+        if _UNDECODABLE in double + single + bare:
+            raise SetupError(
+                f"{name} in {path} cannot be decoded; save the file as UTF-8", ExitCode.CONFIG
+            )
         # Without systemd, a shell reads the file.
         if not host.is_system and (" " in bare.strip() or re.search(r"(?<!\\)[$`]", double + bare)):
             raise SetupError(
@@ -73,10 +85,12 @@ def with_edits(host: Host, secret: ClusterSecret) -> ClusterSecret:
 
 
 def write_retention(host: Host, retention: str) -> None:
-    """Create the file that contains the archiver's retention flags, unless it exists."""
+    """Create the file that contains the archiver's retention flags, or make it readable for systemd and shells."""
     path = host.directory / units.RETENTION_NAME
     if not path.exists():
-        host.write(path, environment_text({units.RETENTION_VARIABLE: retention}), FileMode.MEMBER)
+        host.write(path, _editable_text({units.RETENTION_VARIABLE: retention}), FileMode.MEMBER)
+    elif _UNDECODABLE not in (text := plain_text(path.read_bytes())):
+        host.write(path, text, FileMode.MEMBER)
 
 
 def install_unit(host: Host, recipient: str) -> None:

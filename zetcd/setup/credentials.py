@@ -18,6 +18,7 @@ from cryptography import x509
 from zetcd.common.keys import authority
 from zetcd.common.keys.authority import Subject, certificate_pem, common_name_of
 from zetcd.common.keys.encryption import KEY_FILE_VARIABLE
+from zetcd.common.saved_text import plain_text
 from zetcd.config import Config
 from zetcd.config.installation import URL_VARIABLE
 from zetcd.setup.host import FileMode, Host
@@ -157,5 +158,5 @@ def _disk_keys(path: Path, secret: ClusterSecret) -> str:
 
     Keys are never removed, because existing data may still be encrypted with them.
     """
-    present = path.read_text() if path.exists() else ""
+    present = plain_text(path.read_bytes()) if path.exists() else ""
     return "".join(f"{each}\n" for each in secret.disk_keys if each not in present) + present

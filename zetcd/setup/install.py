@@ -17,6 +17,7 @@ from pathlib import Path
 from typing import Final, NamedTuple
 
 from zetcd.backup.stores.directory import ROOT_SQUASH_ADVICE
+from zetcd.common.saved_text import decode_text
 from zetcd.config import Config, config_from_table, load_config
 from zetcd.config.installation import KEYS_FOLDER
 from zetcd.errors import ExitCode
@@ -79,7 +80,7 @@ def plan(
                     "existing file will not be overwritten"
                 )
                 raise SetupError(text, ExitCode.CONFIG)
-        return InstallPlan(config, host.config_file.read_bytes().decode())
+        return InstallPlan(config, decode_text(host.config_file.read_bytes()))
     name = given.name or socket.gethostname().partition(".")[0]
     member_config.check_name("--name", name)
     address = given.address or checks.default_address()

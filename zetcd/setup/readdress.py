@@ -17,6 +17,7 @@ from msgspec.structs import replace
 
 from zetcd.common.name_lookup import in_url
 from zetcd.config import Config, config_from_table, load_config
+from zetcd.config.loading import read_text
 from zetcd.config.urls import PEER_SCHEMES, format_initial_cluster, parse_url
 from zetcd.errors import ExitCode, ZetcdError
 from zetcd.health.verdict import Verdict, quorum_of
@@ -38,7 +39,7 @@ _VALUE: Final = r"""(?:"[^"\n]*"|'[^'\n]*'|\[(?:"[^"\n]*"|'[^'\n]*'|[^]"'])*\])"
 
 def readdress(host: Host, arguments: Sequence[str]) -> None:
     """Give this machine the new addresses of all members. Each argument has the form ``NAME=ADDRESS``."""
-    old, text = load_config(host.config_file), host.config_file.read_text()
+    old, text = load_config(host.config_file), read_text(host.config_file)
     urls = peer_urls_of(arguments, old)
     status = query_status(old).status
     verdict = status.verdict if status else None

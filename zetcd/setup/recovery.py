@@ -222,12 +222,24 @@ def _decrypt_files(store: ObjectStore, suffix: str, recovery_file: Path) -> dict
 
 def archive_named_in(recovery_file: Path) -> str:
     """Return the archive's URL from a recovery file."""
-    for line in identity_lines(recovery_file):
-        if line.startswith(_ARCHIVE_LINE):
-            return line.removeprefix(_ARCHIVE_LINE)
+    lines = identity_lines(recovery_file)
+    # A line that is exactly as zetcd wrote it takes precedence over an indented one.
+    for line in sorted(lines, key=lambda each: not each.startswith(_ARCHIVE_LINE)):
+        if found := re.fullmatch(r"\s*#\sarchive:\s+(\S.*)", line):
+            return _without_padding(found[1], [each for each in lines if each != line])
     raise SetupError(
         f"{recovery_file} is not a recovery file created by zetcd init", ExitCode.CONFIG
     )
+
+
+def _without_padding(url: str, other_lines: list[str]) -> str:
+    """Remove trailing white space, unless it appears to be part of the archive's name."""
+    trimmed = url.rstrip()
+    if url == trimmed or not url.isprintable():
+        return trimmed
+    if url.startswith("/"):
+        return url if Path(url).is_dir() else trimmed
+    return trimmed if any(each != each.rstrip() for each in other_lines) else url
 
 
 def make_recovery_file(host: Host, path: Path, url: str) -> str:

@@ -13,6 +13,7 @@ import msgspec
 
 from zetcd.common.keys import authority
 from zetcd.common.keys.curve import KeyPair
+from zetcd.common.saved_text import plain_text
 from zetcd.config import load_config
 from zetcd.errors import ExitCode
 from zetcd.setup.host import FileMode, Host
@@ -171,7 +172,8 @@ def _new_disk_key() -> str:
 def parse_secret(content: bytes, source: str) -> ClusterSecret:
     """Parse a cluster secret. Error messages never include any part of ``content``."""
     try:
-        return msgspec.json.decode(content, type=ClusterSecret)
+        lines = plain_text(content, "strict").split("\n")
+        return msgspec.json.decode("\n".join(map(str.strip, lines)), type=ClusterSecret)
     except (msgspec.DecodeError, ValueError, RecursionError):
         raise SetupError(
             f"{source} is damaged, was written by a newer version, or is not a join secret; copy join.secret "

@@ -6,13 +6,15 @@ import re
 from pathlib import Path
 from typing import Final
 
+from zetcd.common.saved_text import decode_text
 from zetcd.standby.source import SourceOptions
 
 #: The environment file for the replicator's systemd unit, stored next to ``config.toml``.
 FILE_NAME: Final = "standby.env"
 _PREFIX: Final = "ZETCD_STANDBY_"
 _ASSIGNMENT: Final = re.compile(
-    rf"""^{_PREFIX}(\w+)=(?:"((?:[^"\\]|\\.)*)"|'([^']*)'|([^\n]*))""", re.MULTILINE | re.DOTALL
+    rf"""^[ \t]*{_PREFIX}(\w+)=(?:"((?:[^"\\]|\\.)*)"|'([^']*)'|([^\n]*))""",
+    re.MULTILINE | re.DOTALL,
 )
 
 
@@ -32,7 +34,7 @@ def from_options(options: SourceOptions) -> dict[str, str]:
 def read(directory: Path) -> dict[str, str]:
     """Read ``standby.env`` into a dict keyed by flag name. The dict is empty if the file does not exist."""
     try:
-        text = (directory / FILE_NAME).read_bytes().decode(errors="replace")
+        text = decode_text((directory / FILE_NAME).read_bytes(), "replace")
     except FileNotFoundError:
         return {}
     return {

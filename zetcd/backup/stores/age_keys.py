@@ -6,17 +6,21 @@ The archiver only needs public keys. Restoring requires the secret key file.
 from __future__ import annotations
 
 import os
+import re
 from collections.abc import Sequence
 from functools import cache
 from pathlib import Path
 
 import pyrage  # type: ignore[import-untyped]
 
+from zetcd.common.saved_text import plain_text
 from zetcd.core.archive.segment import Cipher
 from zetcd.errors import ArchiveMismatch, InvalidArgument
 
 _COMMENT = "#"
-_FILE_CHARACTERS_MAX = 1024 * 1024
+_FILE_BYTES_MAX = 4 * 1024 * 1024
+#: The start of a secret key (which may be commented out), of the archive's URL, or of a comment that follows a key.
+_LINE_START = re.compile(r"(?:#\s*)?AGE-SECRET-KEY-1|#\sarchive:|(?<=1[0-9A-Z]{58})(?=\s*#)")
 
 
 def encryptor_for(recipients: Sequence[str]) -> Cipher:
@@ -41,13 +45,19 @@ def encryptor_for(recipients: Sequence[str]) -> Cipher:
 
 
 def identity_lines(file: Path) -> list[str]:
-    """Return the lines of an identity file. A pipe can be read only once, so its contents are remembered."""
-    return (_read if file.is_file() else _read_once)(file).splitlines()
+    """Return the lines of an identity file, even if a password manager has joined them.
+
+    A pipe can be read only once, so its contents are remembered.
+    """
+    text = (_read if file.is_file() else _read_once)(file)
+    if "\n" in text.strip():
+        return text.splitlines()
+    return [each.strip() for each in _LINE_START.sub(r"\n\g<0>", text).splitlines()]
 
 
 def _read(file: Path) -> str:
-    with file.open(errors="replace") as opened:
-        return opened.read(_FILE_CHARACTERS_MAX)
+    with file.open("rb") as opened:
+        return plain_text(opened.read(_FILE_BYTES_MAX))
 
 
 _read_once = cache(_read)
@@ -75,7 +85,9 @@ class Identities:
             self._keys = []
         if not self._keys:
             # Keep the file's contents out of the error message, because they may include a secret.
-            limit = "a file containing AGE-SECRET-KEY-1… lines, as written by zetcd backup key"
+            limit = (
+                "the archive's recovery file or key file, which contains AGE-SECRET-KEY-1… lines"
+            )
             raise InvalidArgument(field="--identity", value=str(file), limit=limit)
 
     @property

@@ -7,6 +7,8 @@ from __future__ import annotations
 
 import sys
 
+from zetcd.common.saved_text import plain_text
+
 TYPE_CHECKING = False
 if TYPE_CHECKING:
     from typing import Final
@@ -27,8 +29,9 @@ def member_profile(path: str = PROFILE) -> dict[str, str]:
     The result is empty if the current user cannot read the profile.
     """
     try:
-        with open(path, encoding="utf-8") as file:  # noqa: PTH123 - a quick get does not load pathlib
-            variables = dict(line.strip().partition("=")[::2] for line in file)
+        with open(path, "rb") as file:  # noqa: PTH123 - a quick get does not load pathlib
+            lines = plain_text(file.read()).split("\n")
+        variables = dict(line.strip().partition("=")[::2] for line in lines)
         flags = ("endpoints", "cacert", "cert", "key")
         members = {"members": variables.get("ZETCD_ENDPOINTS", "").strip('"')}
         return members | {each: variables[f"ETCDCTL_{each.upper()}"].strip('"') for each in flags}

@@ -25,6 +25,7 @@ import zmq
 from zmq.utils import z85
 
 from zetcd.common.keys.unreadable import advice_for
+from zetcd.common.saved_text import plain_text
 
 _PUBLIC: Final = "curve-public"
 _SECRET: Final = "curve-secret"  # noqa: S105 - a word before keys
@@ -203,8 +204,9 @@ def _content(path: str) -> str:
         raise UnusableKeys(path, f"cannot be read: {reason}", advice_for(error)) from None
     try:
         if len(data) <= _FILE_BYTES_MAX:
-            return data.decode("utf-8")
-    except UnicodeDecodeError:
+            # An escaped byte is not printable, so it is accepted in a comment but not in a name.
+            return plain_text(data, "surrogateescape")
+    except ValueError:
         pass
     raise UnusableKeys(path, "is not a valid plain-text key file", _CREATE_HINT)
 

@@ -35,6 +35,7 @@ from pathlib import Path
 from typing import TYPE_CHECKING, Final
 
 from zetcd.common.keys.unreadable import advice_for
+from zetcd.common.saved_text import plain_text
 from zetcd.errors import ConfigError, DamagedCiphertext, MissingEncryptionKey, Problem
 
 if TYPE_CHECKING:
@@ -77,7 +78,10 @@ _MESSAGES_PER_SALT: Final = 2**32
 _CIPHERS_MAX: Final = 1024
 #: The maximum size of a key file.
 _FILE_BYTES_MAX: Final = 64 * 1024
-_CREATE_HINT: Final = "generate a key with: openssl rand -base64 32"
+#: The reader cannot know whether encrypted data exists, so its advice never suggests a new key.
+_RESTORE_HINT: Final = (
+    "correct the file or restore it from a copy, because encrypted data needs its original keys"
+)
 
 
 def key_name(key_id: int) -> str:
@@ -226,7 +230,7 @@ def read_keys(path: str, *, is_required: bool = False) -> EncryptionKeys | None:
         key = None if text == "clear" else _key(text)
         if key is not None and len(key) != _KEY_BYTES:
             raise _unusable(
-                path, f"line {number} is not a base64-encoded {_KEY_BYTES}-byte key", _CREATE_HINT
+                path, f"line {number} is not a base64-encoded {_KEY_BYTES}-byte key", _RESTORE_HINT
             )
         if key is None and is_required:
             raise _unusable(
@@ -238,7 +242,7 @@ def read_keys(path: str, *, is_required: bool = False) -> EncryptionKeys | None:
             )
         keys.append(key)
     if not any(keys):
-        raise _unusable(path, "contains no keys", _CREATE_HINT)
+        raise _unusable(path, "contains no keys", _RESTORE_HINT)
     return EncryptionKeys(keys, path)
 
 
@@ -276,12 +280,16 @@ def _text(path: str) -> str:
         with Path(path).open("rb") as stream:
             data = stream.read(_FILE_BYTES_MAX + 1)
         if len(data) <= _FILE_BYTES_MAX:
-            return data.decode("ascii")
+            return plain_text(data)
     except OSError as error:
-        raise _unusable(path, f"cannot be read: {error.strerror}", advice_for(error)) from None
+        is_missing = isinstance(error, FileNotFoundError)
+        advice = (
+            "correct the path, or restore the file from a copy" if is_missing else advice_for(error)
+        )
+        raise _unusable(path, f"cannot be read: {error.strerror}", advice) from None
     except ValueError:
         pass
-    raise _unusable(path, "is not a valid plain-text key file", _CREATE_HINT)
+    raise _unusable(path, "is not a valid plain-text key file", _RESTORE_HINT)
 
 
 def _unusable(path: str, why: str, advice: str) -> ConfigError:

@@ -94,7 +94,8 @@ def test_names_that_no_file_can_have(tmp_path: Path, name: str) -> None:
             b"-----BEGIN PRIVATE KEY-----\n",
             "TLS certificates or keys, which are meant for https:// endpoints",
         ),
-        (b"\xff\x00\xfe", "not a valid plain-text key file"),
+        (b"\xff\x00\x01", "not a valid plain-text key file"),
+        (f"curve-secret {KEY} é".encode("latin-1"), "line 1 is not"),
     ],
 )
 def test_files_that_hold_no_secret_key(tmp_path: Path, content: bytes, reason: str) -> None:

@@ -1,0 +1,116 @@
+"""Reads a machine's files after editors and password managers have saved them."""
+
+from __future__ import annotations
+
+import subprocess
+
+import pytest
+from msgspec.structs import replace
+
+from zetcd.backup.stores.age_keys import Identities, write_identity
+from zetcd.commands.zetcdctl.member_profile import member_profile
+from zetcd.common.keys.curve import read_pair, read_public, write_keys
+from zetcd.common.keys.encryption import read_keys
+from zetcd.config.installation import archive_target
+from zetcd.errors import InvalidArgument
+from zetcd.setup import archiving, units
+from zetcd.setup.host import Host
+from zetcd.setup.recovery import archive_named_in, make_recovery_file
+from zetcd.setup.report import SetupError
+from zetcd.setup.secret import read_secret
+from zetcd.standby import variables
+
+EDITORS = {
+    "byte-order mark": lambda text: text.encode("utf-8-sig"),
+    "UTF-16": lambda text: text.replace("\n", "\r\n").encode("utf-16"),
+    "indented": lambda text: ("  " + text.replace("\n", "\n\t")).encode(),
+    "trailing spaces": lambda text: text.replace("\n", "  \n").encode(),
+}
+COMMENTS = {
+    "UTF-8 comment": lambda text: f"# clé\n{text}".encode(),
+    "Latin-1 comment": lambda text: f"# clé\n{text}".encode("latin-1"),
+}
+JOINED = {
+    "joined by spaces": lambda text: text.replace("\n", " ").encode(),
+    "joined by nothing": lambda text: text.replace("\n", "").encode(),
+}
+
+
+def assert_same_meaning(file, read, forms):
+    text, meaning = file.read_text(), read(file)
+    assert meaning
+    for name, save in forms.items():
+        file.write_bytes(save(text))
+        assert read(file) == meaning, (file.name, name)
+
+
+def test_a_machines_files_keep_their_meaning(host):
+    secret = read_secret(host.secret_file)
+    (host.directory / "archive.env").write_text("STORE_REGION=north\nAWS_PROFILE=' a '\n")
+    (host.directory / "standby.env").write_text('ZETCD_STANDBY_PASSWORD=" a "\n')
+    write_keys(host.directory, "alice")
+    for name, read in {
+        "disk.keys": lambda file: read_keys(str(file)).ids,
+        "alice.key": lambda file: read_pair(str(file)),
+        "alice.pub": lambda file: read_public(str(file)),
+        "archive.env": lambda _: archiving.with_edits(host, secret).archive.variables,
+        "archive-target.env": lambda file: archive_target(file.parent),
+        "standby.env": lambda file: variables.read(file.parent),
+        "root.env": lambda file: member_profile(str(file)),
+    }.items():
+        assert_same_meaning(host.directory / name, read, EDITORS | COMMENTS)
+    assert_same_meaning(host.secret_file, read_secret, EDITORS | JOINED)
+
+
+@pytest.mark.parametrize("url", ["s3://bucket/prod", "/mnt/two  words # 1"])
+def test_a_recovery_file_keeps_its_meaning(tmp_path, url):
+    file = tmp_path / "recovery"
+    make_recovery_file(Host.of(tmp_path), file, url)
+    assert archive_named_in(file) == url
+    forms = EDITORS | COMMENTS | JOINED
+    assert_same_meaning(file, lambda f: (archive_named_in(f), Identities(f).recipients), forms)
+
+
+def test_an_archives_name_can_end_with_a_space(tmp_path):
+    (tmp_path / "prod ").mkdir()
+    for name, url in {"directory": f"{tmp_path}/prod ", "bucket": "s3://bucket/prod "}.items():
+        make_recovery_file(Host.of(tmp_path), tmp_path / name, url)
+        assert archive_named_in(tmp_path / name) == url
+
+
+def test_a_key_that_is_commented_out_stays_unused(tmp_path):
+    public = [write_identity(tmp_path / name) for name in "abc"]
+    first, second, third = ((tmp_path / name).read_text() for name in "abc")
+    file, retired = tmp_path / "keys", f"# {second.split()[-1]}\n"
+    file.write_text(first + retired + third)
+    assert Identities(file).recipients == (public[0], public[2])
+    assert_same_meaning(file, lambda each: Identities(each).recipients, EDITORS | JOINED)
+    file.write_text(retired)
+    with pytest.raises(InvalidArgument):
+        Identities(file)
+
+
+def test_a_credential_is_never_guessed(host):
+    (host.directory / "archive.env").write_bytes(b"AWS_PROFILE=cl\xe9\n")
+    with pytest.raises(SetupError, match="AWS_PROFILE"):
+        archiving.with_edits(host, read_secret(host.secret_file))
+
+
+def in_a_shell(host):
+    script = (
+        '. ./archive.env; . ./archive-retention.env; echo "$STORE_REGION $ZETCD_ARCHIVE_RETENTION"'
+    )
+    return subprocess.check_output(["sh", "-c", script], cwd=host.directory, text=True)
+
+
+def test_a_shell_loses_no_variable(host, init):
+    access = replace(read_secret(host.secret_file).archive, variables={"STORE_REGION": "north"})
+    archiving.write_variables(host, access)
+    files = [host.directory / name for name in ("archive.env", units.RETENTION_NAME)]
+    for file in files:
+        file.write_text(file.read_text(), "utf-8-sig")
+    assert in_a_shell(host) == f"north {units.RETENTION}\n"
+    for file in (*files, host.config_file, host.directory / "disk.keys"):
+        file.write_bytes(EDITORS["UTF-16"](file.read_text("utf-8-sig")))
+    assert init().exit_code == 0
+    assert in_a_shell(host) == f"north {units.RETENTION}\n"
