@@ -226,8 +226,8 @@ def test_a_restore_does_not_default_to_a_fork_that_nobody_chose(host, tmp_path, 
 
 @pytest.mark.parametrize("is_alive", [True, False])
 def test_a_restore_succeeds_and_warns_if_the_archive_grows(host, tmp_path, capsys, is_alive):
-    (secret, config), now = state(host), int(time.time() * 1000) + 60_000
-    write_aged(tmp_path / "aged", Age().times(0.002), secret.cluster_id, None)
+    (secret, config), now = state(host), int(time.time() * 1000)
+    write_aged(tmp_path / "aged", Age(end=now / 1000 - 60).times(0.002), secret.cluster_id)
     shutil.copytree(tmp_path / "aged", tmp_path / "archive", dirs_exist_ok=True)
     folder = StoredArchive(DirectoryStore(tmp_path / "archive"), secret.cluster_id)
     index = folder.contents().newest.last + 1

@@ -22,7 +22,7 @@ _POLLS_MIN: Final = 3
 
 
 class Growth(NamedTuple):
-    """The last revision in a folder. Times are in milliseconds since 1970, and 0 means unknown or not recent."""
+    """The last revision in a folder. Times are in milliseconds since 1970. A value of 0 is unknown or not recent."""
 
     revision: Revision = 0
     #: When an archiver first saw the revision.
@@ -74,8 +74,8 @@ def growth_of(newest_first: Iterable[Timestamp], now: float) -> Growth:
             if len(polls) == _POLLS_MIN:
                 alive_ms = max(alive_ms, min(polls))
                 break
-            if each.wall_ms / 1000 <= now - RECENT_SECONDS:
-                break
+        if each.wall_ms / 1000 <= now - RECENT_SECONDS:
+            break
         # A timestamp without a revision may hide the write, so the earliest bound applies.
         since_ms = each.since_ms
     if later is not None and not polls and _is_recent(later.wall_ms, now):

@@ -3,6 +3,7 @@
 import pytest
 
 from zetcd.core.archive.growth import Growth, growth_of
+from zetcd.core.archive.segment import Timestamp
 from zetcd.core.archive.timestamps import AppliedPosition, PendingTimestamps
 
 
@@ -41,6 +42,12 @@ def test_a_cluster_that_is_busy_from_its_first_election_shows_life():
 )
 def test_old_writes_do_not_show_life(polls):
     assert not growth_after(*polls).continues(Growth(5, end_ms=100_000))
+
+
+def test_one_timestamp_of_a_silent_folder_is_read():
+    timestamps = iter([Timestamp(0, 2000, 2), Timestamp(0, 1000, 1, 1)])
+    assert growth_of(timestamps, 1000) == Growth(end_ms=2000)
+    assert next(timestamps).index == 1
 
 
 def test_a_revision_is_recent_for_ten_minutes():
