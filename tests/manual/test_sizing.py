@@ -46,8 +46,10 @@ def test_the_quota_is_sized_for_the_peak_of_the_history(retention: str) -> None:
 
 
 def test_the_archive_is_sized_for_the_base_backups_of_a_week() -> None:
-    rows = ("`W`", "`B`", "`N`", "`C`", "total")
-    written, base, count, copies, total = (figures(each, first_column=3)[-1] for each in rows)
+    rows = ("`M`", "`W`", "`B`", "`N`", "`C`", "total")
+    members, written, base, count, copies, total = (
+        figures(each, first_column=3)[-1] for each in rows
+    )
     write_bytes = 16 + 1024 + 200
     assert written == round(7 * 86_400 * 100 * write_bytes / GIB)
     bases, writes = 0, 0
@@ -56,4 +58,4 @@ def test_the_archive_is_sized_for_the_base_backups_of_a_week() -> None:
         if is_base_due(SinceBase(0, int(base * GIB), writes, writes // 1000, writes * write_bytes)):
             bases, writes = bases + 1, 0
     assert 0.95 * count <= bases + 30 + BASES_KEPT <= count
-    assert 0.95 * total <= copies * (written + count * base) <= total
+    assert 0.95 * total <= members * written + copies * count * base <= total

@@ -13,6 +13,7 @@ import errno
 import time
 from collections.abc import Callable, Iterator
 from contextlib import ExitStack, closing, contextmanager, suppress
+from typing import Final
 
 import structlog
 from msgspec.structs import replace
@@ -61,6 +62,9 @@ from zetcd.runtime.files.archive_hold import ArchiveHold, read_hold, read_summar
 from zetcd.runtime.files.checkpoints import CheckpointFiles
 from zetcd.runtime.files.durable import OSFileSystem
 from zetcd.runtime.files.log_tail import LogTailer
+
+#: How often an archiver looks for others' segments. After a simultaneous write, both archive every entry until then.
+_SHARING_SECONDS: Final = 60.0
 
 
 class LogReplaced(MemberNotReady):
@@ -133,6 +137,7 @@ class Archiver:
         #: Whether to check for another member that is archiving with a different running digest. The check runs before
         #: the next segment is written.
         self._checks_for_others = False
+        self._checked_at = 0.0
         #: The time at which the oldest unarchived entry was first seen, or None if there is no such entry.
         self._waits_since: float | None = None
         #: The number of log bytes that had been read when the archive was last up to date.
@@ -483,6 +488,8 @@ class Archiver:
         # A poll in the middle of a step can reveal further commits, which get their timestamps in the next step.
         committed = min(self.committed, self._timestamps.last_index)
         applied = self.observation.applied
+        if now >= self._checked_at + _SHARING_SECONDS:
+            self._checks_for_others, self._checked_at = True, now
         if committed > self.index:
             if self._waits_since is None:
                 self._waits_since = now

@@ -165,6 +165,31 @@ def test_changes_are_archived_while_a_listing_waits(store, history, archiver) ->
     assert (summary.gaps, summary.failing, summary.window_start) == (0, (), MONDAY + 432)
 
 
+def test_archivers_share_segments_again_after_a_simultaneous_write(
+    tmp_path, store, stored, history, archiver
+) -> None:
+    def write(writer, now):
+        history.add_entries(1)
+        peer.add_entries(1)
+        writer.step(now)
+
+    with closing(History(tmp_path / "peer")) as peer:
+        peer.commit(counting_log(AGE.segments)[1:])
+        with closing(Archiver(peer.paths, stored, peer.seen, seconds_max=0.0)) as other:
+            write(archiver, 1.0)
+            # The other archiver does not see this segment yet, and writes a longer one.
+            (path,) = (tmp_path / "archive").glob(f"*/{stored.contents().newest}")
+            hidden = path.rename(tmp_path / "uploading")
+            write(other, 1.0)
+            hidden.rename(path)
+            store.complete_listings = 0
+            for turn in range(20):
+                write((archiver, other)[turn % 2], 5.0 * (turn + 1))
+    assert store.complete_listings == 0
+    index = archiver.index - 2
+    assert sum(each.first <= index <= each.last for each in stored.contents().segments) == 1
+
+
 def test_a_recent_segment_that_is_lost_is_written_again(stored, history, archiver) -> None:
     stored.remove(_archive_entries(history, archiver, 2)[0])
     assert archiver.check_archive().summary.gaps == 0
