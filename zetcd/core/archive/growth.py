@@ -1,7 +1,7 @@
 """Decides from a folder's timestamps when its cluster was last known to accept writes.
 
 An entry is timestamped when an archiver first sees it, so a late upload of old entries also has a recent time. A
-revision counts as evidence of life only if the archiver had seen an up-to-date log without it, or if revisions kept
+revision counts as a new write only if the archiver had seen an up-to-date log without it, or if revisions kept
 arriving over several polls.
 """
 

@@ -18,14 +18,14 @@ def growth_after(*polls):
     return growth_of((before.up_to(5) + pending.up_to(index))[::-1], second)
 
 
-def test_a_write_that_the_archiver_saw_arrive_shows_life():
+def test_a_write_that_the_archiver_saw_arrive_is_evidence():
     found = growth_after((1000, 5, 5), (1001, 6, 6), (1002, 7, 6))
     assert found == Growth(6, 1_001_000, 1_000_000, 1_002_000)
     assert found.continues(Growth(5, end_ms=100_000))
     assert not found.continues(found)
 
 
-def test_a_cluster_that_is_busy_from_its_first_election_shows_life():
+def test_a_cluster_that_is_busy_from_its_first_election_is_evidence():
     found = growth_after((1000, 5, 0), *((1001 + n, 6 + n, 6 + n) for n in range(4)))
     assert found == Growth(9, 1_004_000, 1_002_000, 1_004_000)
 
@@ -40,7 +40,7 @@ def test_a_cluster_that_is_busy_from_its_first_election_shows_life():
     ],
     ids=["late upload", "restart", "revision learned later", "entries without revisions"],
 )
-def test_old_writes_do_not_show_life(polls):
+def test_old_writes_are_no_evidence(polls):
     assert not growth_after(*polls).continues(Growth(5, end_ms=100_000))
 
 
