@@ -391,8 +391,8 @@ setup-sequences: $(VENV)/.dev-stamp $(BUILD) ## run random setup procedures unde
 	@exec $(RUN_SUITE) tests.manual.sequences $(call seeds,20)
 
 .PHONY: disasters
-disasters: $(VENV)/.dev-stamp $(BUILD) ## bring systemd hosts back from old copies, as root, typing only what zetcd recover prints (SEED=n replays one, COUNT=n runs n seeds)
-	@exec $(RUN_SUITE) tests.manual.sequences --disasters $(call seeds,40)
+disasters: $(VENV)/.dev-stamp $(BUILD) ## put systemd hosts through old copies, partitions, full disks and late returns, as root, typing only what zetcd recover prints (SEED=n replays one, COUNT=n runs n seeds)
+	@exec $(RUN_SUITE) tests.manual.sequences --disasters $(call seeds,84)
 
 .PHONY: damage
 damage: $(VENV)/.dev-stamp $(BUILD) ## corrupt members' files under load and check that the files are repaired (SEED=n replays one, COUNT=n runs n seeds)

@@ -97,8 +97,8 @@ class Deployment:
         self.as_application(name, f"put /{name}/{value} {value}")
         self.written[name][f"/{name}/{value}"] = value
 
-    def findings(self) -> set[str]:
-        _, said = self.first.type("zetcdctl status -w json 2>/dev/null")
+    def findings(self, machine: Machine | None = None) -> set[str]:
+        _, said = (machine or self.first).type("zetcdctl status -w json 2>/dev/null")
         return {each["code"] for each in json.loads(said)["findings"]}
 
     def settle(self) -> None:
@@ -234,8 +234,10 @@ class Deployment:
 
     # --- the end ---------------------------------------------------------------------------------------
 
-    def wait_for_archive(self) -> None:
-        self.first.run(f"{PROFILE}zetcd backup mark {self.url} {self.fresh('mark')} --wait 4m")
+    def wait_for_archive(self, machine: Machine | None = None) -> None:
+        (machine or self.first).run(
+            f"{PROFILE}zetcd backup mark {self.url} {self.fresh('mark')} --wait 4m"
+        )
 
     def lose_everything(self, *, rejoins: bool = False) -> None:
         """Destroy all machines, restore, and find every write with the credentials that its application had."""

@@ -1,7 +1,7 @@
 """Runs seeded sequences of setup procedures. Each ends by destroying all machines and restoring the cluster.
 
 Run it with `make setup-sequences`. A seed selects the procedures, but not their timing.
-With ``--disasters`` (`make disasters`), the machines return from old copies instead (`tests.manual.disasters`).
+With ``--disasters`` (`make disasters`), a seed draws one of `tests.manual.disasters` or `tests.manual.outages` instead.
 """
 
 from __future__ import annotations
@@ -11,17 +11,31 @@ import random
 import sys
 import time
 import traceback
+from collections import Counter
 from collections.abc import Sequence
 from operator import methodcaller
 from pathlib import Path
 
+from tests.manual import outages
 from tests.manual.disasters import Disaster, survive
 from tests.manual.installation import CURRENT, PREVIOUS
 from tests.manual.procedures import Deployment, deployed, installed
+from tests.manual.scene import Outcome
 from tests.manual.systemd_machines import why_no_systemd
 
 _KINDS = ("disk", "bucket")
 _PROCEDURES = 3
+#: Consecutive seeds take these in turn, so that every run has the same mix. Each outage has its number of machines, and
+#: None stands for a return from old copies. The length shares no factor with the twelve kinds of those.
+_DISASTERS = (
+    (outages.partition_heals, 3),
+    None,
+    None,
+    (outages.majority_returns_late, 3),
+    (outages.disk_fills, 1),
+    (outages.cluster_returns_late, 1),
+    (outages.majority_returns_late, 3),
+)
 
 
 def sequence_of(seed: int) -> tuple[int, list[methodcaller]]:
@@ -70,7 +84,12 @@ def run_sequence(installation: Path, seed: int) -> str:
     return "restored"
 
 
-def run_disaster(installation: Path, seed: int) -> str:
+def run_disaster(installation: Path, seed: int) -> Outcome:
+    if drawn := _DISASTERS[seed % len(_DISASTERS)]:
+        outage, size = drawn
+        print(f"seed {seed}, {outage.__name__}", flush=True)
+        with deployed(installation, size) as site:
+            return outage(site, seed)
     disaster = Disaster.of(seed)
     print(f"seed {seed}, {disaster}", flush=True)
     with deployed(installation, len(disaster.order)) as site:
@@ -85,7 +104,7 @@ def main() -> int:
     given = parser.parse_args()
     if (reason := why_no_systemd()) is not None:
         parser.error(reason)
-    failed = []
+    failed, tally = [], Counter[str]()
     with installed(with_previous=not given.disasters) as installation:
         for seed in range(given.seed, given.seed + given.count):
             began, outcome = time.monotonic(), "FAILED"
@@ -95,6 +114,9 @@ def main() -> int:
                 traceback.print_exc(file=sys.stdout)
                 failed.append(seed)
             print(f"seed {seed}: {outcome} after {time.monotonic() - began:.0f} s", flush=True)
+            tally[outcome] += 1
+    for outcome, count in tally.most_common():
+        print(f"{count} of {given.count} seeds: {outcome}")
     for seed in failed:
         print(
             f"replay with: make {'disasters' if given.disasters else 'setup-sequences'} SEED={seed}"

@@ -27,6 +27,8 @@ IMAGE = f"{HOME}/image.tar"
 BOOT = (
     f"tar -C / -xf {IMAGE}; systemctl daemon-reload; systemctl start --no-block multi-user.target"
 )
+#: The findings that a busy test machine causes, with or without a drill.
+BUSY = {"disk-slow", "writes-slow", "member-slow", "round-trip-long", "elections", "store-on-disk"}
 
 
 @pytest.fixture(scope="module")
@@ -47,6 +49,16 @@ def production():
 
 def archive_folders(site) -> str:
     return site.first.run(f"ls {site.url} {site.url}/setup")
+
+
+def assert_no_finding(site) -> None:
+    """Check production while the drill still runs. Unlike the verdict, ``recover`` reads the archive at once."""
+    site.first.run(f"{CTL} put production continues")
+    site.wait_for_archive()
+    site.settle()
+    assert "needs no recovery" in site.first.run("zetcd recover")
+    for machine in site.machines.values():
+        assert site.findings(machine) <= BUSY
 
 
 @pytest.fixture(autouse=True)
@@ -87,6 +99,7 @@ def test_a_drill_restores_a_copy_of_the_archive(production, spare):
     deliver({"drill": drill}, vault.path("/run"))
     assert drill.run(restore.script).endswith("greeting\nhello\nOK\n")
     drill.run(f"{CTL} del greeting; {PROFILE}zetcd backup mark $ZETCD_ARCHIVE drill --wait 2m")
+    assert_no_finding(production)
 
 
 def test_a_drill_boots_clones_that_are_cut_off(production, spare):
@@ -107,6 +120,7 @@ def test_a_drill_boots_clones_that_are_cut_off(production, spare):
     assert clones[0].run(check.script) == "greeting\nhello\nOK\n"
     clones[0].run(f"{CTL} del greeting")
     assert clones[0].type(f"timeout 10 bash -c ': </dev/tcp/{ADDRESSES['vault']}/9000'")[0] != 0
+    assert_no_finding(production)
 
 
 def test_readdress_refuses_clones_on_the_production_network(production, spare):

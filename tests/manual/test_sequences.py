@@ -14,6 +14,7 @@ from tests.integration.cluster import wait_until
 from tests.manual import installation
 from tests.manual.installation import CURRENT, PREVIOUS
 from tests.manual.procedures import PROFILE, bucket, deployed, installed
+from tests.manual.scene import Outcome
 from tests.manual.sequences import play, run_disaster
 from tests.manual.systemd_machines import why_no_systemd
 
@@ -38,9 +39,9 @@ def this_release():
         yield directory
 
 
-@pytest.mark.parametrize(("seed", "copy"), [(2, "the archive"), (9, "node")])
-def test_a_disaster_ends_with_the_copy_that_the_plan_named(this_release, seed, copy):
-    assert run_disaster(this_release, seed).startswith(f"continued from {copy}")
+@pytest.mark.parametrize(("seed", "outcome"), [(2, Outcome.ARCHIVE), (9, Outcome.MEMBER)])
+def test_a_disaster_ends_with_the_copy_that_the_plan_named(this_release, seed, outcome):
+    assert run_disaster(this_release, seed) is outcome
 
 
 def test_a_short_sequence_ends_with_a_restore(this_release):
