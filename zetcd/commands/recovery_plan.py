@@ -147,7 +147,8 @@ def _read_archive(seen: Situation, keep: str | None) -> None:
     seen.rivalry = find_rivalry(store, time.time())
     if seen.setup is None and not seen.found.cluster_id:
         folders = [each for each in folders if exact_name(each.archive) == keep]
-    if keep or propose(seen.found, seen.folders).remedy not in (Remedy.NONE, Remedy.WAIT):
+    remedy = advise(seen.found, seen.folders, seen.obstacles).remedy
+    if keep or remedy not in (Remedy.NONE, Remedy.WAIT, Remedy.UNBLOCK):
         _watch(seen, store, folders)
 
 
