@@ -125,9 +125,12 @@ def plan_lines(plan: Plan, seen: Situation) -> Iterator[str]:
 def _alive(plan: Plan, seen: Situation) -> Iterator[str]:
     yield f"The cluster is alive: {_names(plan.rivals)} is still growing, so other machines are accepting writes."
     yield "A recovery here would start a second cluster and lose those writes, so no plan is offered."
-    if any(each.kinship is Kinship.LATER for each in seen.folders):
+    kinships = {each.kinship for each in seen.folders if each in plan.rivals}
+    if Kinship.LATER in kinships:
         yield 'This member has been left out. See "Two histories" in: zetcd manual troubleshooting'
-    else:
+    elif Kinship.FORK in kinships or any(each.contradicts for each in seen.found.members):
+        yield 'The logs have diverged. See "An old disk" in: zetcd manual troubleshooting'
+    elif seen.found.members:
         yield "Start this member if it is stopped, and repair its connection to the others. It catches up by itself."
     yield from _step(
         "To see the cluster's state, run this on another member's machine", "zetcd status"
@@ -140,6 +143,8 @@ def _unblock(seen: Situation) -> Iterator[str]:
     yield from _step(
         "To lose nothing, remove the cause above, let the member start, and try again", seen.command
     )
+    if not seen.found.members:
+        yield "If other members remain, run zetcd recover on their machines."
     yield 'If the cause is permanent, see "Plan a recovery" in: zetcd manual troubleshooting'
 
 
@@ -278,7 +283,8 @@ def _rejoin(kept: Candidate, plan: Plan, seen: Situation) -> Iterator[str]:
     if stopped := _names(each for each in seen.found.members if not each.is_running):
         yield f"If the address of {stopped} has changed, start the members at their new addresses, and get a new plan."
     yield from _step(
-        f"On every machine, run this{paths}", recover_line(seen.found, kept, seen.source, *flags)
+        f"On every machine, run this{paths}",
+        recover_line(seen.found, kept, seen.source, *flags, folders=seen.folders),
     )
     yield from seen.service_step(
         f"On every machine, beginning with {kept.label}, start the member", "start"
@@ -290,12 +296,16 @@ def _force(kept: Candidate, seen: Situation) -> Iterator[str]:
         # `init` and `join` use the same paths on every machine.
         kept = replace(kept, data_dir=seen.config.data_dir, wal_dir=seen.config.wal_dir)
     if not kept.data_dir:
-        yield from elsewhere_lines(kept)
+        yield from elsewhere_lines(
+            kept, *(("--archive", seen.url) if seen.url and not seen.setup else ())
+        )
         return
     yield from seen.service_step("On every machine, stop the member", "stop")
     key_file = seen.config.encryption_key_file if seen.config else ""
     key = f"ZETCD_ENCRYPTION_KEY_FILE={shlex.quote(key_file)} " if key_file else ""
-    yield from _step(f"On {kept.label}, and nowhere else, run", key + force_line(kept))
+    yield from _step(
+        f"On {kept.label}, and nowhere else, run", key + force_line(kept, seen.folders)
+    )
     yield from seen.service_step(f"On {kept.label}, start the member", "start")
     if len(seen.found.members) > 1:
         yield (

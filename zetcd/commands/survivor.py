@@ -19,6 +19,7 @@ import msgspec
 from zetcd.commands.full_disk import full_disks
 from zetcd.commands.json_option import json_option
 from zetcd.commands.progress_bars import ProgressBars
+from zetcd.common.saved_text import decode_text
 from zetcd.config import Config, config_from_table, load_config
 from zetcd.config.installation import setup_directory
 from zetcd.errors import ExitCode, InvalidArgument, ZetcdError, cause_of
@@ -27,7 +28,7 @@ from zetcd.messages.request_text import printable
 # The modules that read a member's files are imported lazily, because `zetcd --help` loads this module.
 if TYPE_CHECKING:
     from zetcd.offline.candidates import Candidate, Candidates
-    from zetcd.offline.plan import Obstacles
+    from zetcd.offline.plan import ArchiveEnd, Obstacles
 
 SERVICE_CONFIG: Final = Path("/etc/zetcd/config.toml")
 _DEFAULT_SOURCES: Final = (Path("default.zetcd"), SERVICE_CONFIG)
@@ -97,8 +98,8 @@ def read_source(source: Path, wal_dir: str | None, bars: ProgressBars) -> Candid
     if source.is_dir() or source.suffix != ".json":
         return candidates_at(config_of(source, wal_dir), bars.record)
     try:
-        return msgspec.json.decode(source.read_bytes(), type=Candidates)
-    except (msgspec.DecodeError, UnicodeDecodeError) as error:
+        return msgspec.json.decode(decode_text(source.read_bytes()), type=Candidates)
+    except (msgspec.DecodeError, ValueError) as error:
         raise InvalidArgument(
             f"{source} does not contain valid output from zetcd survivor -w json: {error}"
         ) from None
@@ -168,6 +169,11 @@ def _conclusion(found: Candidates, source: Path, configs: Sequence[Config]) -> I
     yield from _missing_reports(found)
     if found.survivor:
         yield from _divergence(*found.members)
+    if remedy.loses_data:
+        yield (
+            "No archive was read. It may have later writes, or show that the cluster still serves. To compare it "
+            "too, run zetcd recover."
+        )
     if remedy is Remedy.START:
         yield (
             f"The data is intact, so nothing needs to be forced. Beginning with {found.members[0].label}, start "
@@ -215,10 +221,10 @@ def cause_lines(found: Candidates, obstacles: Obstacles, setup: Path | None) -> 
             yield f"    {shlex.join(['zetcd', 'renew', *place])}"
 
 
-def elsewhere_lines(kept: Candidate) -> Iterator[str]:
+def elsewhere_lines(kept: Candidate, *flags: str) -> Iterator[str]:
     """Send the administrator to the machine of ``kept``, whose paths are not known here."""
     yield f"On {kept.label}, while its member still runs, get the commands with that member's paths:"
-    yield f"    zetcd recover --keep {shlex.quote(kept.label)}"
+    yield f"    {shlex.join(['zetcd', 'recover', *flags, '--keep', kept.label])}"
 
 
 def _divergence(best: Candidate, *others: Candidate) -> Iterator[str]:
@@ -239,8 +245,6 @@ def _advice_for_all(found: Candidates, source: Path) -> Iterator[str]:
     has_archiver = is_service and source.with_name("archive.env").exists()
     units = "zetcd zetcd-archive" if has_archiver else "zetcd"
     yield f"The best survivor is {best.label}. Any write that it lacks will be lost."
-    if has_archiver:
-        yield "The archive may have later writes. To compare it too, run zetcd recover without options."
     yield "If the members cannot elect a leader, stop all of them" + (":" if is_service else ".")
     if is_service:
         yield f"    systemctl stop {units}"
@@ -272,27 +276,33 @@ def unheard_text(members: list[Candidate]) -> str:
     )
 
 
-def _limits(kept: Candidate) -> list[str]:
-    from zetcd.health.survivor import revision_increase  # noqa: PLC0415
+def _limits(kept: Candidate, folders: Sequence[ArchiveEnd]) -> list[str]:
+    from zetcd.offline.plan import bump_for  # noqa: PLC0415
 
     assert kept.recoverable is not None
-    increase = revision_increase(time.time())
+    increase = bump_for(kept, folders, time.time())
     return ["--bump-revision", str(increase), "--min-index", str(kept.recoverable.index)]
 
 
-def force_line(kept: Candidate) -> str:
+def force_line(kept: Candidate, folders: Sequence[ArchiveEnd] = ()) -> str:
     """Return the command that makes ``kept`` the only member."""
-    command = ["zetcdutl", "force-new-cluster", "--data-dir", kept.data_dir or "DIRECTORY"]
-    return shlex.join([*command, *_wal_flags(kept), *_limits(kept)])
+    command = ["zetcdutl", "force-new-cluster", "--data-dir", kept.data_dir]
+    return shlex.join([*command, *_wal_flags(kept), *_limits(kept, folders)])
 
 
-def recover_line(found: Candidates, kept: Candidate, source: Path, *flags: str) -> str:
+def recover_line(
+    found: Candidates,
+    kept: Candidate,
+    source: Path,
+    *flags: str,
+    folders: Sequence[ArchiveEnd] = (),
+) -> str:
     """Return the command with which every member continues from the data of ``kept``."""
     command = ["zetcd", "recover", "--history", found.history or "0", "--survivor", kept.id, *flags]
     for each in sorted(found.members, key=lambda each: each.id):
         if each.configured_urls:
             command += ["--moved", f"{each.id}={','.join(each.configured_urls)}"]
-    command += _limits(kept)
+    command += _limits(kept, folders)
     for each in found.members:
         if each.data_dir == str(source.absolute()):
             command += _wal_flags(each)

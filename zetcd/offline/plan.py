@@ -13,9 +13,10 @@ from collections.abc import Sequence
 from enum import Enum, StrEnum, auto
 from typing import NamedTuple
 
+from zetcd.common.revisions import DEFAULT_BUMP
 from zetcd.common.scalars import Index, Revision
 from zetcd.errors import InvalidArgument
-from zetcd.health.survivor import has_diverged, rank_survivors
+from zetcd.health.survivor import BUMP_REVISION_MAX, has_diverged, rank_survivors, revision_increase
 from zetcd.health.verdict import codes, quorum_of
 from zetcd.messages.recovery import Recoverable
 from zetcd.offline.candidates import Candidate, Candidates
@@ -211,6 +212,14 @@ def plan_for(name: str, found: Candidates, folders: Sequence[ArchiveEnd]) -> Pla
     rivals = _rivals(kept, found, folders)
     remedy = Remedy.RESTORE if isinstance(kept, ArchiveEnd) else _remedy(kept, found, rivals)
     return Plan(remedy, kept, rivals)
+
+
+def bump_for(kept: Candidate, folders: Sequence[ArchiveEnd], now: float) -> int:
+    """Return the revision bump at the Unix time ``now``. It also covers the recoveries that ``kept`` has missed."""
+    missed = (e for e in folders if e.kinship not in (Kinship.SAME, Kinship.EARLIER))
+    highest = max((each.revision for each in missed), default=0)
+    needed = highest - end_of(kept).revision + DEFAULT_BUMP
+    return min(max(revision_increase(now), needed), BUMP_REVISION_MAX)
 
 
 def _remedy(kept: Candidate, found: Candidates, rivals: Sequence[Copy]) -> Remedy:

@@ -68,3 +68,18 @@ def test_diverged_logs_are_reported(tmp_path, other, has_diverged):
     best = Candidate("a1", "a", Recoverable(40, 5, 40))
     done = survivor(saved(tmp_path / "a.json", best, Candidate("b2", "b", Recoverable(*other))))
     assert ("b may have acknowledged writes that a lacks" in done.output) == has_diverged
+
+
+@pytest.mark.parametrize("other", [None, Recoverable(8, 2)], ids=["force", "rejoin"])
+def test_advice_that_loses_data_first_names_the_unread_archive(tmp_path, other):
+    own = Candidate("a1", "a", Recoverable(9, 2), data_dir="/data")
+    said = survivor(saved(tmp_path / "a.json", own, Candidate("b2", "b", other))).output
+    assert said.index("archive") < said.index("--min-index")
+
+
+@pytest.mark.parametrize("encoding", ["utf-8-sig", "utf-16"])
+def test_a_report_can_have_a_byte_order_mark(tmp_path, encoding):
+    report = saved(tmp_path / "a.json", Candidate("a1", "a", Recoverable(9, 2)))
+    expected = survivor(report, "-w", "json").output
+    report.write_text(report.read_text(), encoding)
+    assert survivor(report, "-w", "json").output == expected
