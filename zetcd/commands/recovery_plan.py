@@ -32,6 +32,7 @@ from zetcd.config.installation import setup_directory
 from zetcd.errors import DataDirMismatch, ExitCode, NotArchived, WalCorruption, ZetcdError, cause_of
 from zetcd.messages.request_text import printable
 from zetcd.offline.candidates import Candidate, Candidates, merge_candidates
+from zetcd.offline.check.member_lock import DirectoryLocked
 from zetcd.offline.plan import Remedy, advise, end_of, propose, unexplained_folders
 from zetcd.offline.survey import LogAbsent
 from zetcd.setup.report import SetupError
@@ -87,6 +88,10 @@ def _read_members(seen: Situation, sources: Sequence[Path], wal_dir: str | None)
         for source in sources:
             try:
                 reports.append(read_source(source, wal_dir, bars))
+            except DirectoryLocked:
+                # The error advises stopping the member, but its latest data may exist only in memory.
+                seen.unread.append(f"{source}: it is locked by a member that does not respond")
+                unreadable.append(str(source))
             except (DataDirMismatch, WalCorruption, OSError) as error:
                 seen.unread.append(f"{source}: {cause_of(error)}")
                 if not _proves_absence(error):

@@ -109,7 +109,9 @@ def test_a_locked_directory_is_unknown(tmp_path, old, flags):
         fcntl.flock(lock, fcntl.LOCK_EX)
         done = run(recover_command, data_dir, "--archive", old.root, *flags)
     assert (done.exit_code, "is unknown" in done.output) == (1, True)
-    assert [each for each in ("No data", "restore", "--keep") if each in done.output] == []
+    assert [
+        each for each in ("No data", "restore", "--keep", "stop the") if each in done.output
+    ] == []
 
 
 def test_an_empty_directory_is_absent_but_an_unreadable_log_is_not(tmp_path):

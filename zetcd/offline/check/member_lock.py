@@ -76,6 +76,10 @@ class MemberPaths(NamedTuple):
         )
 
 
+class DirectoryLocked(DataDirMismatch):
+    """Raised when a running member has locked its directory."""
+
+
 @contextmanager
 def lock_directories(paths: MemberPaths) -> Iterator[None]:
     """Lock the member's existing directories to prevent the member from starting.
@@ -93,7 +97,7 @@ def lock_directories(paths: MemberPaths) -> Iterator[None]:
             try:
                 fcntl.flock(descriptor, fcntl.LOCK_SH | fcntl.LOCK_NB)
             except BlockingIOError:
-                raise DataDirMismatch(
+                raise DirectoryLocked(
                     f"{lock.parent} is in use by a running member; stop the member first. A running member checks "
                     "its own files, and zetcdctl status reports any damage"
                 ) from None
