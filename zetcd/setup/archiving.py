@@ -37,7 +37,8 @@ _SUCCESS_SECONDS: Final = 900.0
 _PROGRESS_SECONDS: Final = 15.0
 _POLL_SECONDS: Final = 0.5
 #: The first line of the files that administrators edit. systemd and shells lose a line that follows a byte-order mark.
-_HEADING: Final = "# Save this file as UTF-8 without a byte-order mark.\n"
+#: The line is empty, because a comment would break scripts that pass the file to ``env``.
+_FIRST_LINE: Final = "\n"
 _UNDECODABLE: Final = "\N{REPLACEMENT CHARACTER}"
 #: A variable in an environment file. Its value has double quotes, single quotes or none.
 _ASSIGNMENT: Final = re.compile(
@@ -59,13 +60,13 @@ def write_variables(host: Host, access: ArchiveAccess) -> None:
 
 
 def _editable_text(variables: dict[str, str]) -> str:
-    return _HEADING + environment_text(variables) if variables else ""
+    return _FIRST_LINE + environment_text(variables) if variables else ""
 
 
 def with_edits(host: Host, secret: ClusterSecret) -> ClusterSecret:
     """Return the secret with the credentials that the archiver uses, which an administrator may have edited."""
     path = host.directory / CREDENTIALS_NAME
-    text = plain_text(path.read_bytes()).removeprefix(_HEADING) if path.exists() else ""
+    text = plain_text(path.read_bytes()).removeprefix(_FIRST_LINE) if path.exists() else ""
     if not text.strip() or text == environment_text(secret.archive.variables):
         return secret
     variables = {}
