@@ -7,7 +7,7 @@ current folder (see `zetcd.core.archive.lines`).
 
 from __future__ import annotations
 
-from collections.abc import Callable
+from collections.abc import Callable, Sequence
 from contextlib import suppress
 from typing import NamedTuple
 
@@ -105,6 +105,16 @@ def newest_history(
         )
     newest.archive.note = note
     return newest.archive
+
+
+def standing_choice(there: Sequence[NamedArchive]) -> StoredArchive | None:
+    """Return the folder of ``zetcd backup choose``, unless another has been chosen or has changed since."""
+    lines = {each.archive: each.archive.lineage() for each in there}
+    chosen = max(lines, key=lines.__getitem__, default=None)
+    if chosen is None or not lines[chosen].is_chosen:
+        return None
+    is_overtaken = any(last_time(each) > lines[chosen].rank for each in lines if each is not chosen)
+    return None if is_overtaken else chosen
 
 
 def _check_undisputed(found: list[NamedArchive], url: str) -> None:

@@ -9,7 +9,7 @@ from collections.abc import Callable, Iterator, Sequence
 from contextlib import suppress
 from pathlib import Path
 
-from zetcd.backup.catalog import NamedArchive, exact_name
+from zetcd.backup.catalog import NamedArchive, exact_name, standing_choice
 from zetcd.backup.continuity import ArchiveAhead, HistoryDiverged, LogInfo, compare
 from zetcd.backup.listing import list_ranges
 from zetcd.backup.repository import StoredArchive
@@ -35,6 +35,8 @@ def archive_ends(
         name = exact_name(archive)
         try:
             listing, kinship = list_ranges(archive), _kinship(archive, found, local)
+            if kinship is Kinship.LATER and _is_chosen(folders, found):
+                kinship = Kinship.EARLIER
         except (ZetcdError, OSError) as error:
             note(f"the archive's folder {name}: {cause_of(error)}")
             continue
@@ -42,6 +44,13 @@ def archive_ends(
             note(f"part of the archive's folder {name}: {each}")
         for last in listing.restorable[-1:]:
             yield ArchiveEnd(name, kinship, last.last_entry, last.last_revision, last.last_time)
+
+
+def _is_chosen(folders: Sequence[NamedArchive], found: Candidates) -> bool:
+    """Return whether an administrator has gone back to the members' history."""
+    chosen = standing_choice(folders)
+    record = chosen.records.history() if chosen else None
+    return record is not None and record.history_id == found.history
 
 
 def _kinship(archive: StoredArchive, found: Candidates, local: Candidate | None) -> Kinship:

@@ -12,6 +12,7 @@ from msgspec.structs import replace
 
 from zetcd.commands.etcd_image import is_in_etcd_image
 from zetcd.commands.survivor import (
+    IF_REPLACED,
     SERVICE_CONFIG,
     cause_lines,
     elsewhere_lines,
@@ -159,6 +160,8 @@ def _unknown(plan: Plan, seen: Situation) -> Iterator[str]:
         yield f"To lose nothing, bring them back or wait for them, and then run: {seen.command}"
         yield "A cluster that this machine cannot reach may still be serving, even if its archive is silent."
         yield ""
+    elif seen.is_archive_unknown:
+        yield f"The archive is unknown. {IF_REPLACED}"
 
 
 def _serving(plan: Plan, seen: Situation) -> Iterator[str]:
@@ -241,7 +244,9 @@ def _outcome(plan: Plan, seen: Situation) -> Iterator[str]:
     assert kept is not None
     newest = "" if plan.rivals else ", the newest copy that could be read"
     yield f"This plan continues from {_names([kept])}{newest}."
-    if plan.remedy is not Remedy.REFILL:
+    if plan.remedy is Remedy.START and isinstance(kept, Candidate) and not plan.rivals:
+        yield f"It loses nothing, unless these disks are old copies that lack writes after entry {end_of(kept).index}."
+    elif plan.remedy is not Remedy.REFILL:
         last = kept.last_entry if isinstance(kept, ArchiveEnd) else end_of(kept).index
         yield f"It loses any write after entry {last}, even if it was acknowledged. It deletes no files."
     for each in plan.rivals:

@@ -31,6 +31,7 @@ if TYPE_CHECKING:
     from zetcd.offline.plan import ArchiveEnd, Obstacles
 
 SERVICE_CONFIG: Final = Path("/etc/zetcd/config.toml")
+IF_REPLACED: Final = "If this cluster has been restored elsewhere, do not start its members."
 _DEFAULT_SOURCES: Final = (Path("default.zetcd"), SERVICE_CONFIG)
 _COLUMNS: Final = ("MEMBER", "STATE", "LAST ENTRY", "TERM", "RECOVERED FROM")
 
@@ -125,14 +126,25 @@ def configs_of(sources: Sequence[Path], wal_dir: str | None) -> list[Config]:
 
 
 def obstacles_of(found: Candidates, configs: Sequence[Config]) -> Obstacles:
-    """Look for full disks on this machine, and for members that run unheard."""
+    """Look for full disks and expired certificates on this machine, and for members that run unheard."""
     from zetcd.offline.candidates import unheard_members  # noqa: PLC0415
     from zetcd.offline.plan import Obstacles  # noqa: PLC0415
 
     return Obstacles(
         full_disks=tuple(text for each in configs for text in full_disks(each)),
         unheard=() if found.has_quorum else tuple(unheard_members(found)),
+        expired=tuple(each.name for each in configs if _has_expired_certificate(each)),
     )
+
+
+def _has_expired_certificate(config: Config) -> bool:
+    from zetcd.runtime.tls.certificate_files import certificate_files  # noqa: PLC0415
+
+    files = (
+        *certificate_files(config.client_transport_security, "client"),
+        *certificate_files(config.peer_transport_security, "peer"),
+    )
+    return any(each.expires <= time.time() for each in files)
 
 
 def format_table(rows: list[tuple[str, ...]]) -> Iterator[str]:
@@ -175,6 +187,7 @@ def _conclusion(found: Candidates, source: Path, configs: Sequence[Config]) -> I
             "too, run zetcd recover."
         )
     if remedy is Remedy.START:
+        yield f"{IF_REPLACED} To check that in the archive, run zetcd recover."
         yield (
             f"The data is intact, so nothing needs to be forced. Beginning with {found.members[0].label}, start "
             "each member unless it runs."
@@ -211,7 +224,8 @@ def cause_lines(found: Candidates, obstacles: Obstacles, setup: Path | None) -> 
     from zetcd.offline.plan import expired_members  # noqa: PLC0415
 
     yield from obstacles.full_disks
-    if names := " and ".join(each.label for each in expired_members(found)):
+    expired = {*obstacles.expired, *(each.label for each in expired_members(found))}
+    if names := " and ".join(sorted(expired)):
         yield f"A certificate on {names} has expired, so the connections that use it fail."
         if setup is None:
             yield "Renew the certificates on every machine. For the procedure, see: zetcd manual troubleshooting"

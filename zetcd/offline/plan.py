@@ -56,6 +56,8 @@ class Obstacles(NamedTuple):
     full_disks: tuple[str, ...] = ()
     #: The members that run, but were not compared.
     unheard: tuple[Candidate, ...] = ()
+    #: The names of this machine's members that have an expired certificate, which a stopped member cannot report.
+    expired: tuple[str, ...] = ()
 
 
 Copy = Candidate | ArchiveEnd

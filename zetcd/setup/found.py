@@ -295,11 +295,13 @@ def _find_point(
 def _latest(there: list[catalog.NamedArchive], deposits: list[recovery.ArchivedSecret]) -> str:
     """Return the id of the cluster to restore by default.
 
-    The default is the most recently restored cluster, provided that no other cluster has a newer change. If there is no
-    default, return an empty string so that the user has to choose.
+    The default is the chosen or else the most recently restored cluster, provided that no other cluster has a newer
+    change. If there is no default, return an empty string so that the user has to choose.
     """
     changed = {e.archive.cluster_id: last_time(e.archive) for e in there}
     known = [each.cluster_id for each in deposits if changed.get(each.cluster_id)]
+    if (chosen := catalog.standing_choice(there)) and chosen.cluster_id in known:
+        return f"{chosen.cluster_id:x}"
     return f"{known[-1]:x}" if known and changed[known[-1]] == max(changed.values()) else ""
 
 

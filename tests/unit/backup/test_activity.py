@@ -9,7 +9,7 @@ import pytest
 from tests.unit.backup.archives import archive_of, days_of
 from zetcd.backup.activity import find_rivalry, growing, read_ends
 from zetcd.backup.archiver import Archiver
-from zetcd.backup.catalog import exact_name
+from zetcd.backup.catalog import archives_in, exact_name, standing_choice
 from zetcd.backup.lines import choose
 from zetcd.backup.maintenance import ArchiveMaintenance
 from zetcd.backup.member_state import MemberObservation
@@ -79,6 +79,16 @@ def test_an_earlier_cluster_or_history_is_reported_for_ten_minutes(store, old, c
     assert find_rivalry(store, 1700) is None
     choose(old)
     assert find_rivalry(store, 1110) is None
+
+
+def test_a_choice_stands_until_another_cluster_changes(store, old):
+    new = begin(store, 3, 1000)
+    write(new, 1, 1010)
+    assert standing_choice(archives_in(store)) is None
+    choose(old)
+    assert standing_choice(archives_in(store)).name == old.name
+    write(new, 2, int(time.time()) + 60)
+    assert standing_choice(archives_in(store)) is None
 
 
 def test_late_uploads_raise_nothing(store, old):

@@ -182,3 +182,11 @@ def test_an_expired_certificate_is_named_instead_of_another_machine(tmp_path, co
         said = run(command, report_of(tmp_path, own, other)).output
     assert "on a has expired" in said
     assert [each for each in ("their machines", "force-new", "--keep") if each in said] == []
+
+
+@pytest.mark.parametrize(
+    "command", [[recover_command, "--archive=/no/archive"], [survivor_command]]
+)
+def test_the_advice_to_start_warns_of_a_restore_that_it_cannot_see(tmp_path, command):
+    said = run(*command, data_of(tmp_path, MEMBERS[0])).output
+    assert said.index("restored elsewhere") < said.index("unless it runs")

@@ -19,6 +19,7 @@ from zetcd.backup.recoverable import mounted_archive, why_unrestorable
 from zetcd.backup.repository import StoredArchive
 from zetcd.backup.stores.directory import DirectoryStore
 from zetcd.commands.backup.options import ArchiveSource
+from zetcd.common.keys.authority import certificate_pem, new_self_signed
 from zetcd.config import config_from_table, load_config
 from zetcd.config.installation import archive_target, setup_directory
 from zetcd.config.shared import changed_settings
@@ -242,3 +243,22 @@ def test_a_restore_succeeds_and_warns_if_the_archive_grows(host, tmp_path, capsy
     new.directory.mkdir()
     found.init_restored(new, member_address_of(config), order, write_meanwhile)
     assert (state(new)[0].restores, "987654" in capsys.readouterr().out) == (1, is_alive)
+
+
+def test_a_restore_defaults_to_a_replaced_cluster_that_was_chosen(host, tmp_path):
+    (secret, config), store = state(host), DirectoryStore(tmp_path / "archive")
+    old, new = StoredArchive(store, secret.cluster_id), StoredArchive(store, 3)
+    for folder, wall_ms in ((old, 1000), (new, 2000)):
+        seen = Timestamp(0, wall_ms, 5, 5)
+        folder.put_segment([LogEntry(EntryType.NORMAL, 1, 5)], DIGEST_AT_START, (seen,))
+    port = ("--port", member_address_of(config).port)
+    assert "multiple clusters" in restore(host, *port).output
+    choose(old)
+    assert f"Only cluster {old.name} was searched" in restore(host, *port).output
+
+
+def test_recover_finds_the_expired_certificate_of_a_stopped_member(host):
+    assert "zetcd renew" not in zetcd("recover", host.config_file).output
+    expired = new_self_signed(["127.0.0.1"], time.time() - 2 * DAY_SECONDS, time.time() - 1)
+    (host.directory / "peer.crt").write_bytes(certificate_pem(expired.certificate))
+    assert "zetcd renew" in zetcd("recover", host.config_file).output

@@ -21,7 +21,7 @@ def rivalry_finding(earlier: str, latest: str, own: str = "") -> Finding:
             "`zetcd manual setup`."
         ),
         Step(
-            "Only if you keep the replaced cluster, also run:",
+            "Only if you keep the replaced cluster, whose revisions are lower, restart the clients and run:",
             f"zetcd backup choose ARCHIVE {shlex.quote(printable(earlier))}",
         ),
     )
