@@ -109,8 +109,10 @@ def test_four_rounds_of_checkpoints_leave_four_base_backups(members: list[Member
         for each in members:
             write(members)
             each.log.checkpoint()
-            each.store.prefixes.clear()
-        assert uploads(members, now + 200, now + 214) == [0, 0, 0]
+        assert uploads(members, now + 200) == [0, 0, 0]
+        # Archiving the entries includes a search for other members' segments.
+        members[1].store.prefixes.clear()
+        assert uploads(members, now + 214) == [0, 0, 0]
         assert uploads(members, now + 215, now + 300) == [1, 0, 0]
         folders = [each for each in members[1].store.prefixes if not each.endswith("-")]
         assert folders == ["base/", "keys/"]

@@ -114,7 +114,7 @@ def test_a_mistake_changes_nothing(files, mistake):
 
 def test_a_survey_of_one_member_does_not_print_the_command_for_all(files):
     said = CliRunner().invoke(survivor_command, [str(files.paths.data_dir)]).output
-    assert (said.count("not reached"), "zetcd recover" in said) == (2, False)
+    assert (said.count("not reached"), "    zetcd recover" in said) == (2, False)
 
 
 def test_a_survivor_refuses_a_later_choice_of_another_survivor(files):

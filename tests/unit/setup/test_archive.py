@@ -257,7 +257,9 @@ def test_a_restore_defaults_to_a_replaced_cluster_that_was_chosen(host, tmp_path
     assert f"Only cluster {old.name} was searched" in restore(host, *port).output
 
 
-def test_recover_finds_the_expired_certificate_of_a_stopped_member(host):
+def test_recover_finds_the_expired_certificate_of_a_stopped_member(host, monkeypatch):
+    # The command sets this variable, which must not reach other tests.
+    monkeypatch.setenv("ZETCD_ENCRYPTION_KEY_FILE", "")
     assert "zetcd renew" not in zetcd("recover", host.config_file).output
     expired = new_self_signed(["127.0.0.1"], time.time() - 2 * DAY_SECONDS, time.time() - 1)
     (host.directory / "peer.crt").write_bytes(certificate_pem(expired.certificate))

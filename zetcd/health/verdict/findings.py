@@ -406,7 +406,7 @@ def _certificates(roster: Roster, now: float) -> Iterator[Finding]:
         )
         severity = Severity.WARNING if left < _CERTIFICATE_WARNING_SECONDS else Severity.NOTE
         step = Step("Renew the certificate as described in `zetcd manual security`.")
-        if report.condition.service.is_set_up and "trusted-ca" not in use:
+        if report.condition.service.is_set_up and "trusted" not in use:
             step = Step("Renew the certificates on that machine:", "zetcd renew")
         yield Finding(code, severity, text, (step,), (member.id,))
 
