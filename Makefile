@@ -289,13 +289,17 @@ test-newest: $(NEWEST)/.stamp ## run a selection of the tests on the newest Pyth
 	@PYTHONPATH="$(CURDIR)" exec $(NEWEST)/bin/python -m pytest -n $(or $(JOBS),3) $(NEWEST_TESTS) $(PYTEST)
 
 .PHONY: test-rest
-test-rest: ## run what CI runs after `make test`
-	@$(MAKE) --no-print-directory test-extended
-	$(MAKE) --no-print-directory test-compiled
+test-rest: $(VENV)/.dev-stamp $(VENV)/.docs-stamp ## run what CI runs after `make test`
+	@trap wait EXIT
+	# Compiling leaves a core idle for minutes, so the targets that need no wheel run meanwhile.
+	$(MAKE) --no-print-directory wheel &
 	$(MAKE) --no-print-directory test-lowest
 	$(MAKE) --no-print-directory test-newest
 	$(MAKE) --no-print-directory charts
 	$(MAKE) --no-print-directory docs
+	wait $$!
+	$(MAKE) --no-print-directory test-extended
+	$(MAKE) --no-print-directory test-compiled
 
 .PHONY: test-all
 test-all: ## run everything that CI runs, in about an hour
