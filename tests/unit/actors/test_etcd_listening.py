@@ -80,6 +80,11 @@ async def asked(
         stderr=asyncio.subprocess.STDOUT,
     )
     output, _ = await process.communicate()
+    # The loop must not end in the middle of a TLS shutdown, so wait until the servers have seen curl leave.
+    deadline = loop.time() + PATIENCE_SECONDS
+    while http._connections or grpc._connections:
+        assert loop.time() < deadline
+        await asyncio.sleep(0)
     listeners.close()
     await http.stop(0.1)
     await grpc.stop(0.1)
