@@ -11,6 +11,7 @@ import time
 from collections.abc import Callable, Iterator
 from concurrent.futures import Future, ThreadPoolExecutor, wait
 from contextlib import contextmanager
+from queue import Queue
 from typing import Final, Generic, TypeVar
 
 import structlog
@@ -38,6 +39,22 @@ def in_background(function: Callable[[], T]) -> Future[T]:
 
     threading.Thread(target=run, daemon=True).start()
     return future
+
+
+class TaskRunner:
+    """Runs tasks in threads, and creates everything that they wait on, so that the simulator can schedule them."""
+
+    def start(self, function: Callable[[], T]) -> Future[T]:
+        return in_background(function)
+
+    def event(self) -> threading.Event:
+        return threading.Event()
+
+    def queue(self) -> Queue[str]:
+        return Queue()
+
+
+THREADS: Final = TaskRunner()
 
 
 @contextmanager

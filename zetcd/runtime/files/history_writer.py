@@ -11,7 +11,7 @@ from concurrent.futures import Future
 from contextlib import suppress
 
 from zetcd.messages.raft import HistoryState
-from zetcd.runtime.files.background import in_background
+from zetcd.runtime.files.background import THREADS, TaskRunner
 from zetcd.runtime.files.durable import FileSystem
 from zetcd.runtime.files.history_file import renew_history, without_hints, write_history_state
 
@@ -25,7 +25,13 @@ class HistoryWriter:
         self._is_synced = is_synced
         self._pending: Future[None] | None = None
 
-    def write(self, log_id: int, state: HistoryState, previous: HistoryState | None) -> None:
+    def write(
+        self,
+        log_id: int,
+        state: HistoryState,
+        previous: HistoryState | None,
+        tasks: TaskRunner = THREADS,
+    ) -> None:
         """Store ``state``. Without the ``previous`` state, no thread is used."""
         if self._pending is not None:
             self._pending.result()
@@ -34,7 +40,7 @@ class HistoryWriter:
         elif previous.known_logs.terms != state.known_logs.terms:
             self._write(log_id, state, is_hint=True)
         else:
-            self._pending = in_background(lambda: self._write(log_id, state, is_hint=True))
+            self._pending = tasks.start(lambda: self._write(log_id, state, is_hint=True))
 
     def _write(self, log_id: int, state: HistoryState, *, is_hint: bool = False) -> None:
         files, directory = self._filesystem, self._directory

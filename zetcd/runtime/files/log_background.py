@@ -16,27 +16,17 @@ from __future__ import annotations
 import errno
 import mmap
 import queue
-import threading
 import time
 from collections.abc import Callable
-from concurrent.futures import Future, wait
+from concurrent.futures import Future
 from contextlib import closing, suppress
-from pathlib import Path
 from typing import Final
 
-from zetcd.runtime.files.background import in_background
-from zetcd.runtime.files.gradual_removal import GradualFileSystem
+from zetcd.runtime.files.background import THREADS, TaskRunner
+from zetcd.runtime.files.log_files import LogFiles, OSLogFiles
 from zetcd.runtime.files.log_reader import Segment
 from zetcd.runtime.files.log_scan import PREPARED_NAME
-from zetcd.runtime.files.spare_segment import (
-    SLOW_SECONDS,
-    STEP_BYTES_MIN,
-    create_reserve,
-    create_spare,
-    free_blocks,
-    measure_latency,
-    overwrites_in_place,
-)
+from zetcd.runtime.files.spare_segment import SLOW_SECONDS, STEP_BYTES_MIN
 
 #: The name of the reserve while it is filled, and while an ordinary segment is prepared as ``next.tmp``.
 RESERVE_NAME: Final = "reserve.tmp"
@@ -66,19 +56,29 @@ _NAME_DELAY_SECONDS: Final = 3.0
 class LogBackground:
     """The background work of one open log. Only the thread that writes the log may call its methods."""
 
-    def __init__(self, directory: str, segment_bytes: int) -> None:
+    def __init__(
+        self,
+        directory: str,
+        segment_bytes: int,
+        *,
+        files: LogFiles | None = None,
+        now: Callable[[], float] = time.monotonic,
+        tasks: TaskRunner = THREADS,
+    ) -> None:
         self._directory = directory
-        self._spare_path = Path(directory, PREPARED_NAME)
-        self._reserve_path = Path(directory, RESERVE_NAME)
+        self._spare_path = f"{directory}/{PREPARED_NAME}"
+        self._reserve_path = f"{directory}/{RESERVE_NAME}"
         self._segment_bytes = segment_bytes
-        self._files = GradualFileSystem()
+        self._files: LogFiles = files or OSLogFiles()
+        self._now = now
+        self.tasks = tasks
         #: The minimum pause between the steps that free a deleted segment's blocks.
         self.pause_seconds = 0.0
         self._error: Exception | None = None
         self._is_closed = False
         self._name_sync: Future[None] = Future()
         self._name_sync.set_result(None)
-        self._name_wanted = threading.Event()
+        self._name_wanted = tasks.event()
         self._is_very_slow = False
         #: The number of zeros in the spare segment. The result is None if the attempt left no file.
         self._spare: Future[int | None] | None = None
@@ -86,16 +86,16 @@ class LogBackground:
         #: Whether the spare segment is held back as the reserve.
         self._is_reserve = False
         self._reserve_at, self._fast_batches, self._is_measured_fast = 0.0, 0, False
-        self._stop_filling = threading.Event()
+        self._stop_filling = tasks.event()
         self._retry_at = 0.0
         self._attempt_seconds = 0.0
         self._batches = 0
-        self._period_began, self._period_seconds, self._period_bytes = time.monotonic(), 0.0, 0
+        self._period_began, self._period_seconds, self._period_bytes = self._now(), 0.0, 0
         #: The names of the segments to delete. An empty name only wakes the thread.
-        self._removals: queue.Queue[str] = queue.Queue()
+        self._removals = tasks.queue()
         self._remover: Future[None] | None = None
         with suppress(OSError):
-            self._reserve_path.unlink()
+            self._files.discard(self._reserve_path)
 
     def check(self) -> None:
         """Raise the error of any background operation that has failed."""
@@ -107,7 +107,7 @@ class LogBackground:
 
     def record_batch(self, size: int, seconds: float, *, needs_spare: bool) -> None:
         """Record how long a batch took to write and sync, and prepare the spare segment that suits the disk."""
-        now = time.monotonic()
+        now = self._now()
         self._batches += 1
         self._is_very_slow = seconds >= _PERIOD_SECONDS
         if seconds >= SLOW_SECONDS and self._batches > _STARTUP_BATCHES:
@@ -150,7 +150,7 @@ class LogBackground:
     def _start(self, task: Callable[[], int | None]) -> None:
         self._stop_filling.clear()
         self._name_wanted.set()
-        self._spare = in_background(task)
+        self._spare = self.tasks.start(task)
 
     def _has_capacity(self, extra_bytes: int = 0) -> bool:
         needed = _FREE_SPACE_SEGMENTS * self._segment_bytes + extra_bytes
@@ -158,11 +158,11 @@ class LogBackground:
 
     def _prepare(self, rate: float) -> int | None:
         self._name_sync.result()
-        files, path, filled = self._files, str(self._spare_path), None
-        self._spare_path.unlink(missing_ok=True)
+        files, path, filled = self._files, self._spare_path, None
+        self._files.discard(self._spare_path)
         try:
-            if self._has_capacity() and overwrites_in_place(self._directory):
-                filled = create_spare(path, self._spare_bytes, rate, self._stop_filling)
+            if self._has_capacity() and files.overwrites_in_place(self._directory):
+                filled = files.create_spare(path, self._spare_bytes, rate, self._stop_filling)
                 self._is_measured_fast = filled is None and not self._stop_filling.is_set()
         except OSError as error:
             # The log works without a spare segment, for example if the disk is full or does not support direct I/O.
@@ -175,36 +175,38 @@ class LogBackground:
                 file.fdatasync()
                 files.sync_directory(self._directory)
                 return filled
-        self._spare_path.unlink(missing_ok=True)
+        self._files.discard(self._spare_path)
         return None
 
     def _place_reserve(self, *, is_new: bool) -> int | None:
         """Durably rename the reserve to ``next.tmp``. Only a failed sync of the log's directory is an error."""
         self._name_sync.result()
-        self._spare_path.unlink(missing_ok=True)
+        self._files.discard(self._spare_path)
         is_placed = False
         with suppress(OSError):
             if not is_new or self._create_reserve():
-                self._reserve_path.rename(self._spare_path)
+                self._files.rename(self._reserve_path, self._spare_path)
                 is_placed = True
         if is_placed:
             self._sync_directory()
             return self._spare_bytes
         with suppress(OSError):
-            self._reserve_path.unlink()
+            self._files.discard(self._reserve_path)
         return None
 
     def _create_reserve(self) -> bool:
         size = self._spare_bytes
-        is_useful = self._has_capacity(size) and overwrites_in_place(self._directory)
-        return is_useful and create_reserve(str(self._reserve_path), size, self._stop_filling)
+        is_useful = self._has_capacity(size) and self._files.overwrites_in_place(self._directory)
+        return is_useful and self._files.create_reserve(
+            self._reserve_path, size, self._stop_filling
+        )
 
     def _release_reserve_if_slow(self) -> int | None:
         with suppress(OSError):
-            if measure_latency(str(self._spare_path), self._stop_filling) >= SLOW_SECONDS:
+            if self._files.measure_latency(self._spare_path, self._stop_filling) >= SLOW_SECONDS:
                 self._is_reserve = False
             return self._spare_bytes
-        self._spare_path.unlink(missing_ok=True)
+        self._files.discard(self._spare_path)
         return None
 
     def check_reserve(self) -> None:
@@ -213,8 +215,8 @@ class LogBackground:
         with suppress(OSError):
             if not self.has_reserve:
                 return
-            if not (path.exists() and path.stat().st_size == size and self._has_capacity()):
-                path.unlink(missing_ok=True)
+            if self._files.size_of(path) != size or not self._has_capacity():
+                self._files.discard(path)
                 self._spare, self._is_reserve = None, False
 
     @property
@@ -246,11 +248,11 @@ class LogBackground:
         filled = self._spare.result()
         self.check_reserve()
         self._spare, self._reserve_at = None, 0.0
-        if filled is None or not self._spare_path.exists():
+        if filled is None or self._files.size_of(self._spare_path) is None:
             self._is_reserve = False
             return None
         if self._is_reserve:
-            self._spare_path.rename(self._reserve_path)
+            self._files.rename(self._spare_path, self._reserve_path)
             return None
         self._retry_at = 0.0
         return filled
@@ -259,7 +261,7 @@ class LogBackground:
         """Start making the active segment's name durable. ``replaced`` is the segment closed for a spare one."""
         if self._is_very_slow:
             self._name_wanted.clear()
-        self._name_sync = in_background(lambda: self._finish_switch(replaced))
+        self._name_sync = self.tasks.start(lambda: self._finish_switch(replaced))
         if self._is_reserve:
             self._start(lambda: self._place_reserve(is_new=False))
 
@@ -269,7 +271,9 @@ class LogBackground:
             # The log's retention limits count only batches, so nothing else bounds the space in segments closed early.
             header, end = replaced.header, replaced.end.offset
             if header.segment_bytes - end > header.segment_bytes // _UNUSED_SHARE_MAX:
-                free_blocks(f"{self._directory}/{header.name}", end, header.segment_bytes)
+                self._files.free_blocks(
+                    f"{self._directory}/{header.name}", end, header.segment_bytes
+                )
         self._sync_directory()
 
     def _sync_directory(self) -> None:
@@ -280,16 +284,16 @@ class LogBackground:
     def remove(self, name: str) -> None:
         """Delete a segment after all that were passed earlier. If the log is closed first, the segment remains."""
         self._removals.put(name)
-        self._remover = self._remover or in_background(self._run_removals)
+        self._remover = self._remover or self.tasks.start(self._run_removals)
 
     def _run_removals(self) -> None:
         while not self._is_closed:
-            seconds = min(max(0.0, self._files.wake_at() - time.monotonic()), 3600)
+            seconds = min(max(0.0, self._files.wake_at() - self._now()), 3600)
             with suppress(queue.Empty):
                 self._remove(self._removals.get(timeout=seconds))
             if not self._is_closed:
                 with suppress(OSError):
-                    self._files.advance(time.monotonic(), self.pause_seconds)
+                    self._files.advance(self._now(), self.pause_seconds)
 
     def _remove(self, name: str) -> None:
         try:
@@ -306,7 +310,7 @@ class LogBackground:
     def wait(self) -> None:
         """Wait until all renames and deletions are durable or have failed; see `check`."""
         self._name_wanted.set()
-        wait([self._name_sync])
+        self._name_sync.exception()
         self._removals.join()
 
     def close(self) -> None:

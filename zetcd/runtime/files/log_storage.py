@@ -44,6 +44,7 @@ from zetcd.core.wal.segment import FORMAT_VERSION, SEGMENT_HEADER_BYTES, Segment
 from zetcd.errors import DataDirMismatch, DiskFailed, InvariantViolation, WalCorruption
 from zetcd.messages.raft import HardState, HistoryState, LogEntry, LogIdentity, SnapshotMetadata
 from zetcd.messages.storage import StorageAppend, WalState
+from zetcd.runtime.files.background import THREADS
 from zetcd.runtime.files.disk_errors import describe_error
 from zetcd.runtime.files.durable import File, FileSystem, ReadFailed
 from zetcd.runtime.files.history_file import (
@@ -294,8 +295,9 @@ class LogStorage:
 
     def _write_history(self, state: HistoryState) -> None:
         previous = None if self.background is None else self.history
+        tasks = THREADS if self.background is None else self.background.tasks
         try:
-            self._history_writer.write(self.log_identity.id, state, previous)
+            self._history_writer.write(self.log_identity.id, state, previous, tasks)
         except OSError as error:
             self._fail(error)
         self.history = state
