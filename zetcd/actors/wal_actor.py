@@ -20,6 +20,7 @@ from typing import Final
 import structlog
 
 from zetcd.actors.actor import RAFT, SNAPSHOT, SUPERVISOR, Actor
+from zetcd.actors.commit_delay import CommitDelay, can_wait
 from zetcd.actors.disk_pressure import DiskPressure
 from zetcd.actors.downgrade import LogFormat
 from zetcd.actors.log_release import DEFAULT_RELEASE, LogReleaser, ReleaseOptions
@@ -236,6 +237,7 @@ class WalActor(Actor):
         #: The requests that have not been handled yet, in order of arrival.
         self._pending: deque[StorageAppend | LogRead] = deque()
         self._pressure = DiskPressure()
+        self._delay = CommitDelay()
         self._fsync_us_last = 0
         self._fsync_us: deque[int] = deque(maxlen=_SAMPLES_MAX)
         self._batch_entries: deque[int] = deque(maxlen=_SAMPLES_MAX)
@@ -294,6 +296,8 @@ class WalActor(Actor):
 
     def advance(self, now: float) -> None:
         """Persist one batch, send its responses, and then serve the reads that were queued with it."""
+        if self._is_delaying(now):
+            return
         group, reads = self._take_group()
         if self._mark is not None:
             # Write the mark first, so that it depends only on entries that are already durable.
@@ -313,7 +317,9 @@ class WalActor(Actor):
             self._report_log_size(now)
 
     def wait_seconds(self, now: float) -> float:
-        """Return how long the loop may sleep, which is 0 while any work is pending."""
+        """Return how long the loop may sleep, which is 0 while any work is due."""
+        if self._is_delaying(now):
+            return self._delay.until - now
         if self._pending or self._releaser.is_due:
             return 0.0
         due = (
@@ -322,6 +328,14 @@ class WalActor(Actor):
             else self._next_log_size
         )
         return min(max(0.0, due - now), super().wait_seconds(now))
+
+    def _is_delaying(self, now: float) -> bool:
+        """Return whether the next batch is waiting for the clients that the previous one answered."""
+        return (
+            now < self._delay.until
+            and not self.is_draining
+            and can_wait(self._pending, self._storage.hard_state, self._config.batch_bytes_max)
+        )
 
     def _take_group(self) -> tuple[list[StorageAppend], list[LogRead]]:
         """Dequeue a batch of appends and any reads interleaved with them. The first append is always included.
@@ -355,7 +369,9 @@ class WalActor(Actor):
             if delay_seconds:
                 time.sleep(delay_seconds)
             self._storage.sync()
-            fsync_us = int((self.clock.now() - started) * 1_000_000)
+            ended = self.clock.now()
+            fsync_us = int((ended - started) * 1_000_000)
+            self._delay.record_sync(group, ended - started, ended)
             self._storage.record_duration(started - began + fsync_us / 1_000_000 - delay_seconds)
             if fsync_us > _SLOW_SYNC_SECONDS * 1_000_000:
                 structlog.get_logger().warning(

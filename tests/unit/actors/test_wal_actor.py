@@ -473,3 +473,36 @@ def test_how_long_the_archive_is_behind_is_a_metric(node: Node, tmp_path: Path) 
     hold.write(Hold(5, 20))
     assert lag(5.0) == 0.0
     hold.close()
+
+
+@pytest.fixture
+def delaying() -> Node:
+    """Return a node whose syncs take 100 ms, and whose sixth entry is waiting for company."""
+    node = Node(WalConfig(batch_bytes_max=4096))
+    node.disk.observer = lambda kind: node.clock.advance(0.1 * (kind == "fdatasync"))
+    for index in range(1, 6):
+        node.clock.advance(1)
+        node.send(append(index))
+    assert node.send(append(6)) == []
+    return node
+
+
+def test_a_write_that_arrives_just_after_a_slow_sync_joins_the_next_one(delaying: Node) -> None:
+    delaying.clock.advance(0.01)
+    assert delaying.send(append(7)) == []
+    assert delaying.actor.wait_seconds(delaying.clock.now()) == pytest.approx(0.005)
+    delaying.clock.advance(0.0051)
+    assert [each.entries_count for each in delaying.turn()] == [2]
+
+
+@pytest.mark.parametrize(
+    "message",
+    [
+        pytest.param(append(7, data=bytes(4096)), id="a full batch"),
+        pytest.param(StorageAppend(hard_state=HardState(2, 3, 0)), id="a vote"),
+        pytest.param(LogRead(0, 1, 2, 100), id="a read"),
+        pytest.param(Shutdown(1.0), id="a stop"),
+    ],
+)
+def test_urgent_work_ends_the_delay(delaying: Node, message: Message) -> None:
+    assert delaying.send(message)[0].entries_count == 1
