@@ -124,6 +124,11 @@ class MemoryFile:
         self._system.note("drop_cache")
         self._node.drop_cache()
 
+    def wait_for_writeback(self, end: int) -> None:
+        """Count the wait. It makes nothing durable."""
+        if end > 0:
+            self._system.note("wait_for_writeback")
+
     def size(self) -> int:
         """Return the file size in bytes."""
         return len(self._node.content)

@@ -52,6 +52,7 @@ from zetcd.runtime.files.gradual_removal import GradualFileSystem
 from zetcd.runtime.files.history_file import read_history
 from zetcd.runtime.lmdb.backend import LmdbBackend
 from zetcd.runtime.lmdb.checkpoint import LmdbSource
+from zetcd.runtime.lmdb.placement import placement_of
 from zetcd.runtime.mailbox import Address
 from zetcd.runtime.peers.routes import PeerRoutes
 from zetcd.runtime.peers.snapshot_lanes import LaneFetcher, LaneListener, SnapshotLanes
@@ -150,6 +151,7 @@ class SnapshotActor(Actor):
             first_id=incarnation << 16,
             write_bytes_per_second=config.snapshot.write_bytes_per_second,
             send=self.mailbox.send,
+            placement=placement_of(config),
         )
         self._scrubber = Scrubber(
             config, files, clock=clock, report=self._on_scrub_damage, is_on=is_scrubbing

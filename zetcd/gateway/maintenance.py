@@ -17,9 +17,11 @@ from zetcd.core.apply.alarms import alarm_text
 from zetcd.core.mvcc.backend import BackendSize
 from zetcd.errors import (
     BadLeaderTransferee,
+    Code,
     DefragmentFailed,
     NoLeader,
     NotLeader,
+    RetryClass,
     SnapshotUnavailable,
 )
 from zetcd.gateway.options import GatewayOptions
@@ -234,6 +236,7 @@ class Maintenance:
             rest_seconds,
             needed_index,
             unconfirmed_index,
+            (pending.client_deadline or pending.started) - pending.started,
         )
 
     def snapshot_part(self, part: SnapshotPart, term: Term) -> None:
@@ -241,7 +244,11 @@ class Maintenance:
         if pending is None:
             return
         if part.failure:
-            self._replies.fail(pending, SnapshotUnavailable(part.failure))
+            error = SnapshotUnavailable(part.failure)
+            if part.is_disk_failure:
+                # etcdctl would retry UNAVAILABLE for minutes.
+                error.code, error.retry = Code.RESOURCE_EXHAUSTED, RetryClass.NEVER
+            self._replies.fail(pending, error)
         else:
             response = SnapshotReadResponse(
                 self._header(term), part.snapshot_id, part.total_bytes, part.blob, STORAGE_VERSION

@@ -109,6 +109,8 @@ class SnapshotRead(Message, frozen=True, tag=233):
     needed_index: Index = 0
     #: See `LeaderInfo.unconfirmed_index`.
     unconfirmed_index: Index = 0
+    #: The client's timeout, or 0 if it sent none.
+    timeout_seconds: float = 0.0
 
 
 class SnapshotPart(Message, frozen=True, tag=234):
@@ -121,6 +123,8 @@ class SnapshotPart(Message, frozen=True, tag=234):
     blob: bytes = b""
     #: The reason why this part of the snapshot could not be read, or empty on success.
     failure: str = ""
+    #: Whether the disk is full or has failed, so that trying again at once would not help.
+    is_disk_failure: bool = False
 
 
 class StoreReplaced(Message, frozen=True, tag=230):

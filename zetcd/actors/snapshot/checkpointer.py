@@ -308,12 +308,11 @@ class Checkpointer:
 
     def _step_draft(self, draft: CheckpointDraft, now: float) -> None:
         try:
-            pause = self._pause_for_log(draft)
-            if pause and draft.has_slice_to_flush:
+            if draft.has_slice_to_flush:
                 # Flush before copying more data. Otherwise, the kernel would write out all dirty pages in one burst
                 # after 30 seconds.
                 draft.flush_slice()
-                self._next_step = now + pause
+                self._next_step = now + self._pause_for_log(draft)
                 return
             info = draft.step()
         except Compacted:
@@ -330,15 +329,15 @@ class Checkpointer:
     def _pause_for_log(self, draft: CheckpointDraft) -> float:
         """Return how long to pause after a slice so that log writes get priority on a slow disk.
 
-        The result is 0 if the disk is fast, or if a compaction or another member is waiting for this checkpoint. See
-        `zetcd.actors.disk_pressure`.
+        Only the rate limit applies if the disk is fast or another member is waiting for this checkpoint, and there is
+        no pause if a compaction is waiting. See `zetcd.actors.disk_pressure`.
         """
         size, history = self._log_size, draft.history
-        is_awaited = self.peer_needed_index > self._marked_index or (
-            history is not None and history.delays_compaction
-        )
-        if size is None or size.pause_seconds <= self._pause_seconds or is_awaited:
+        if history is not None and history.delays_compaction:
             return 0.0
+        is_awaited = self.peer_needed_index > self._marked_index
+        if size is None or size.pause_seconds <= self._pause_seconds or is_awaited:
+            return self._pause_seconds
         # Write the checkpoint at least as fast as the log is growing, so that the log grows by no more than the size of
         # the checkpoint in the meantime.
         is_outgrown = size.bytes_since_mark - self._log_bytes_before > draft.flushed_bytes
@@ -351,8 +350,8 @@ class Checkpointer:
             return WAITING_SECONDS
         if history is not None and history.delays_compaction:
             return 0.0
-        # Copy quickly, because the store must retain the old state until the copy is complete. However, use only half a
-        # CPU core, because all members create their checkpoints at the same index and often share a machine.
+        # Use only half a CPU core, because all members create their checkpoints at the same index and often share a
+        # machine.
         return 2 * took if draft.is_copying else self._pause_seconds
 
     def _on_created(self, info: CheckpointInfo) -> None:

@@ -4,14 +4,14 @@
 
 This module is part of the snapshot actor. Like the checkpointer, it reads the store with `zetcd.core.mvcc.history`,
 which verifies the data and needs no intermediate copy. Snapshot files are created one at a time. A finished file is
-kept until the client has downloaded all of it or has been idle for too long.
+kept until the client has downloaded all of it or has been idle for too long. The files stay in memory as far as their
+budget allows, so that they do not compete with the log for the disk.
 """
 
 from __future__ import annotations
 
 import hashlib
 from collections.abc import Callable, Generator, Iterator
-from contextlib import suppress
 from dataclasses import dataclass, field
 from typing import Final
 
@@ -19,6 +19,7 @@ import structlog
 
 from zetcd.actors.cpu_pressure import CpuPressure
 from zetcd.actors.snapshot.checkpointer import WAITING_SECONDS
+from zetcd.actors.snapshot.snapshot_memory import SnapshotMemory
 from zetcd.common.scalars import Index
 from zetcd.core.checkpoint.checkpoint_format import PARTIAL_SUFFIX
 from zetcd.core.etcd_snapshot import Export
@@ -29,9 +30,9 @@ from zetcd.messages.node import SnapshotPart, SnapshotRead
 from zetcd.runtime.clock import Clock
 from zetcd.runtime.files.checkpoint_tables import CheckpointSource
 from zetcd.runtime.files.checkpoints import SLICE_BYTES, CheckpointFiles
-from zetcd.runtime.files.durable import File
 from zetcd.runtime.files.secret_file import SecretFile
-from zetcd.runtime.files.write_behind import WriteBehind
+from zetcd.runtime.files.spill_file import SpillFile
+from zetcd.runtime.lmdb.placement import Placement
 from zetcd.runtime.mailbox import Address
 from zetcd.telemetry.progress import ProgressLog
 
@@ -49,6 +50,10 @@ _STEP_BYTES: Final = 256 * 1024
 #: The maximum time by which a pause can overrun, because actors sleep in whole milliseconds. The extra time is deducted
 #: from the next pause.
 _LATE_SECONDS: Final = 0.001
+#: The fractions of a client's timeout that may pass before its file is started, and while the file is written. The rest
+#: is left for the download.
+_START_SHARE: Final = 0.1
+_WRITE_SHARE: Final = 0.5
 
 
 @dataclass(slots=True)
@@ -63,17 +68,32 @@ class _Backup:
     #: The throttling deadline. If this snapshot is still unfinished at that time, all snapshots run unthrottled until
     #: it completes.
     pause_until: float
+    requested_at: float
+    timeout_seconds: float
+    #: Whether the file has stopped waiting for the disk, because a client would otherwise time out.
+    is_urgent: bool = False
     #: The generator that builds the file, or None while the request is waiting for the store. While waiting,
     #: ``used_at`` is the time at which the wait began.
     steps: Generator[None, None, None] | None = None
-    file: File | SecretFile | None = None
+    stored: SpillFile | None = None
+    #: The content of ``stored``, which is encrypted if the store is.
+    file: SpillFile | SecretFile | None = None
     #: The size of the file including its digest, or 0 until the file is complete.
     total_bytes: int = 0
     #: Requests that are waiting for the file to be finished.
     waiting: list[SnapshotRead] = field(default_factory=list)
-    writes: WriteBehind | None = None
     #: The history reader. Set only while the store is being read.
     history: HistoryReader | None = None
+
+    @property
+    def memory_bytes(self) -> int:
+        return 0 if self.stored is None else self.stored.memory_bytes
+
+    def is_late(self, now: float) -> bool:
+        """Return whether the file is behind the schedule that the client's timeout sets."""
+        done, total = self.history.progress if self.history else (int(self.file is not None), 1)
+        share = _START_SHARE + _WRITE_SHARE * done / max(1, total)
+        return now > self.requested_at + share * self.timeout_seconds
 
 
 def _index_of(source: CheckpointSource) -> Index:
@@ -101,19 +121,20 @@ class Backups:
         first_id: int,
         write_bytes_per_second: int,
         send: Callable[[Address, SnapshotPart], bool],
+        placement: Placement | None = None,
     ) -> None:
         """The caller must first remove any snapshot files that an earlier process left behind.
 
         Args:
-            files: The checkpoint files. Snapshots are created in the same directory.
+            files: The checkpoint files. Snapshots that do not fit in memory spill into the same directory.
             clock: Used to time the slices and to measure CPU pressure.
             first_id: The initial snapshot id. Must be greater than any id used by a previous process.
             write_bytes_per_second: The rate at which each file is flushed to disk.
             send: Sends a message to a gateway.
+            placement: The placement of the store, which determines how much memory snapshots may use.
         """
         self._files = files
-        self._filesystem = files.filesystem
-        self._directory = files.directory
+        self._memory = SnapshotMemory(placement)
         self._clock = clock
         self._cpu_pressure = CpuPressure(clock)
         self._next_slice = 0.0
@@ -160,9 +181,15 @@ class Backups:
                 mend="stop the member and use zetcdutl export, which includes the whole log",
             )
         self._last_id += 1
-        rest_until = now + request.throttle_seconds
         self._backups[self._last_id] = _Backup(
-            self._last_id, sender, request.needed_index, now, rest_until, waiting=[request]
+            self._last_id,
+            sender,
+            request.needed_index,
+            used_at=now,
+            pause_until=now + request.throttle_seconds,
+            requested_at=now,
+            timeout_seconds=request.timeout_seconds or float("inf"),
+            waiting=[request],
         )
 
     def forget(self, reader: Address) -> None:
@@ -184,6 +211,7 @@ class Backups:
         for backup in [each for each in self._backups.values() if each.total_bytes]:
             if now >= backup.used_at + IDLE_SECONDS_MAX:
                 self._remove(backup)
+        self._give_back_memory(now)
         making = next((each for each in self._backups.values() if not each.total_bytes), None)
         if making is None or now < self._next_slice:
             return
@@ -197,19 +225,35 @@ class Backups:
         else:
             self._next_slice = now + WAITING_SECONDS
 
+    def _memory_bytes(self) -> int:
+        return sum(each.memory_bytes for each in self._backups.values())
+
+    def _give_back_memory(self, now: float) -> None:
+        """Move one slice to the disk if the snapshots exceed their memory budget."""
+        used = self._memory_bytes()
+        if used and self._memory.room_bytes(used, now) < 0:
+            largest = max(self._backups.values(), key=lambda each: each.memory_bytes)
+            assert largest.stored is not None, "only a file uses memory"
+            self._memory.next_measure = now
+            try:
+                largest.stored.spill()
+            except OSError as error:
+                self._abort(largest, error)
+
     def _step(self, making: _Backup, steps: Iterator[None], now: float) -> None:
         began = self._clock.cpu_seconds()
         try:
             next(steps)
-            if making.writes is not None:
-                making.writes.advance(self._clock.now())
+            if making.stored is not None and making.stored.writes is not None:
+                making.is_urgent |= any(each.is_late(now) for each in self._backups.values())
+                making.stored.writes.advance(self._clock.now(), is_urgent=making.is_urgent)
         except StopIteration:
             making.used_at = now
             waiting, making.waiting = making.waiting, []
             for request in waiting:
                 self._respond(making, request)
         except OSError as error:
-            self._abort(making, str(error))
+            self._abort(making, error)
         else:
             seconds = (self._clock.cpu_seconds() - began) * (1 + self._pause_ratio(making, now))
             if making.history is not None and making.history.is_waiting:
@@ -225,13 +269,11 @@ class Backups:
         return self._cpu_pressure.pause_ratio()
 
     def wake_at(self) -> float:
-        return min(
-            (
-                each.used_at + IDLE_SECONDS_MAX if each.total_bytes else self._next_slice
-                for each in self._backups.values()
-            ),
-            default=float("inf"),
-        )
+        times = [
+            each.used_at + IDLE_SECONDS_MAX if each.total_bytes else self._next_slice
+            for each in self._backups.values()
+        ]
+        return min([*times, self._memory.next_measure if self._memory_bytes() else float("inf")])
 
     def _write_file(self, backup: _Backup, source: CheckpointSource) -> Generator[None, None, None]:
         """Write the buckets to the snapshot file, then append the digest."""
@@ -251,23 +293,35 @@ class Backups:
         file.pwrite(digest.digest(), size)
         backup.total_bytes = size + digest.digest_size
         self._created_count += 1
-        self._log.info("created a snapshot for a client", bytes=backup.total_bytes)
+        self._log.info(
+            "created a snapshot for a client",
+            bytes=backup.total_bytes,
+            memory_bytes=backup.memory_bytes,
+        )
 
     def _export(self, backup: _Backup, source: CheckpointSource) -> Generator[None, None, int]:
         """Export the store in etcd's bucket format and return the size. See `HistoryReader.step` for exceptions."""
-        self._files.require_space(source.size().used_bytes)
-        plain = self._filesystem.open(self._path(backup), is_new=True)
-        backup.writes = WriteBehind(plain, self._write_bytes_per_second, self._clock.now())
-        # If encryption keys are configured, the file is encrypted on disk, although the client receives it unencrypted.
-        file = backup.file = plain if source.keys is None else SecretFile(plain)
+        name = f"backup-{backup.id}-snapshot{PARTIAL_SUFFIX}"
+        stored = backup.stored = SpillFile(self._files, name, self._write_bytes_per_second)
+        store_bytes = source.size().used_bytes
+        self._memory.set_store_bytes(store_bytes)
+        self._grant_memory(stored)
+        if store_bytes > stored.memory_bytes_max:
+            self._files.require_space(store_bytes - stored.memory_bytes_max)
+        # If encryption keys are configured, the file is encrypted, although the client receives it unencrypted.
+        file = backup.file = stored if source.keys is None else SecretFile(stored)
         with source.read() as transaction:
             history = backup.history = HistoryReader(load_state(transaction), is_written=True)
             export = Export(transaction, file.pwrite, history.state, _slices(history, source))
         while (size := export.step()) is None:
-            self._files.require_space()
             self._progress.record("writing a snapshot", *history.progress)
             yield
+            self._grant_memory(stored)
         return size
+
+    def _grant_memory(self, file: SpillFile) -> None:
+        room = self._memory.room_bytes(self._memory_bytes(), self._clock.now())
+        file.memory_bytes_max = file.memory_bytes + max(0, room)
 
     # --- responses ----------------------------------------------------------------------------------
 
@@ -288,12 +342,18 @@ class Backups:
         if request.offset + size == backup.total_bytes:
             self._remove(backup)
 
-    def _refuse(self, to: Address, request: SnapshotRead, failure: str) -> None:
-        self._send(to, SnapshotPart(request.request_id, request.snapshot_id, failure=failure))
+    def _refuse(self, to: Address, request: SnapshotRead, reason: str | OSError) -> None:
+        part = SnapshotPart(
+            request.request_id,
+            request.snapshot_id,
+            failure=str(reason),
+            is_disk_failure=isinstance(reason, OSError),
+        )
+        self._send(to, part)
 
-    def _abort(self, backup: _Backup, reason: str) -> None:
+    def _abort(self, backup: _Backup, reason: str | OSError) -> None:
         self.failed_count += 1
-        self._log.error("failed to create a snapshot for a client", error=reason)
+        self._log.error("failed to create a snapshot for a client", error=str(reason))
         for request in backup.waiting:
             self._refuse(backup.reader, request, reason)
         self._remove(backup)
@@ -310,14 +370,10 @@ class Backups:
         self._remove_file(backup)
 
     def _remove_file(self, backup: _Backup) -> None:
-        if backup.file is not None:
-            backup.file.close()
-            backup.file = backup.writes = None
-            with suppress(FileNotFoundError):
-                self._filesystem.unlink(self._path(backup))
-
-    def _path(self, backup: _Backup) -> str:
-        return f"{self._directory}/backup-{backup.id}-snapshot{PARTIAL_SUFFIX}"
+        stored, backup.stored, backup.file = backup.stored, None, None
+        if stored is not None:
+            stored.close()
+            self._memory.record_use(self._memory_bytes())
 
     def facts(self) -> tuple[tuple[str, str], ...]:
         return (

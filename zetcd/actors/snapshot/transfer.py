@@ -250,6 +250,9 @@ class SnapshotTransfer:
             incoming.restart()
         if ready.is_connecting:
             self._fetcher.connect(_source_of(receiver.offer))
+        # Ask for more before waiting for the disk, or a slow disk would look like a sender that does not respond.
+        for request in ready.requests:
+            self._fetcher.send(request)
         for received in ready.received:
             self._files.require_space(receiver.length_total - received.offset)
             incoming.append(received)
@@ -257,8 +260,6 @@ class SnapshotTransfer:
             self._progress.record(
                 "receiving a snapshot", incoming.held.length, receiver.length_total
             )
-        for request in ready.requests:
-            self._fetcher.send(request)
         if ready.complete:
             self._verifying = ready.complete
         if ready.error:

@@ -160,6 +160,8 @@ def error_body(status: GrpcStatus, *, is_untouched: bool = False) -> ErrorBody:
     elif known is WaitedForLeader:
         # The server returns this message for any call that times out, including a write that it later executes.
         retry = RetryClass.AMBIGUOUS
+    elif known is SnapshotUnavailable and status.code == Code.RESOURCE_EXHAUSTED:
+        retry = RetryClass.NEVER
     elif known is not None:
         retry = known.retry
     else:

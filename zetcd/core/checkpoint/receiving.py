@@ -73,7 +73,7 @@ class ReceivedChunk(NamedTuple):
 
 
 class ReceiverReady(NamedTuple):
-    """The actions that have become due since the last call. They must be performed in field order."""
+    """The actions that have become due since the last call. Connecting and restarting must come first."""
 
     #: Whether to drop the old connection and reconnect.
     is_connecting: bool = False

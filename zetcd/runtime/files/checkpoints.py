@@ -48,6 +48,7 @@ from zetcd.runtime.files.checkpoint_tables import (
 )
 from zetcd.runtime.files.disk_errors import no_space_error
 from zetcd.runtime.files.durable import File, FileSystem, ReadableFile, ReadFailed
+from zetcd.runtime.files.write_behind import flush_range
 from zetcd.runtime.lmdb.checkpoint import store_factory
 from zetcd.telemetry.progress import Progress, no_progress
 
@@ -63,9 +64,9 @@ _DRAFT_NAME: Final = f"own{PARTIAL_SUFFIX}"
 class CheckpointDraft:
     """A checkpoint in progress. Call `step` until it returns the finished checkpoint.
 
-    The first phase copies the store. It must finish quickly, because the store has to retain the old state until the
-    copy is complete. The second phase flushes the file. The caller controls the pace, and can use `is_copying` to
-    determine the current phase.
+    The first phase copies the store. The store has to retain the old state until the copy is complete. The second phase
+    flushes whatever the caller has not flushed with `flush_slice`. The caller controls the pace, and can use
+    `is_copying` to determine the current phase.
     """
 
     def __init__(
@@ -133,7 +134,7 @@ class CheckpointDraft:
     def flush_slice(self) -> None:
         """Flush one slice to disk, so that a log sync never has to wait for the entire file to be flushed."""
         size = min(self._files.slice_bytes, self._tables_bytes - self.flushed_bytes)
-        self._file.drop_cache(self.flushed_bytes, size)
+        flush_range(self._file, self.flushed_bytes, size)
         self.flushed_bytes += size
 
     def _step_pages(self, pages: TablesCopy) -> None:

@@ -7,6 +7,7 @@ lost.
 
 from __future__ import annotations
 
+import ctypes
 import errno
 import fcntl
 import os
@@ -28,6 +29,14 @@ _RESERVE_BYTES_MAX: Final = 64 * 1024 * 1024
 _ZEROS_BYTES: Final = 1024 * 1024
 #: The most that `OSFile.prefetch` reads, which is a log segment of the default size.
 _PREFETCH_BYTES_MAX: Final = 64 * 1024 * 1024
+
+#: The sync_file_range system call, which the ``os`` module lacks.
+SYNC_FILE_RANGE: Final = ctypes.CDLL(None, use_errno=True).sync_file_range
+SYNC_FILE_RANGE.argtypes = (ctypes.c_int, ctypes.c_int64, ctypes.c_int64, ctypes.c_uint)
+#: The SYNC_FILE_RANGE_WAIT_BEFORE flag.
+_WAIT_FOR_WRITEBACK: Final = 1
+#: The errors with which a sandbox refuses that system call.
+_UNSUPPORTED: Final = (errno.ENOSYS, errno.EPERM, errno.EOPNOTSUPP)
 
 
 class ReadFailed(OSError):
@@ -72,6 +81,14 @@ class File(ReadableFile, Protocol):
         """Try to evict a range from the page cache. A size of 0 means the rest of the file.
 
         This starts writeback of any dirty pages in the range, but does not wait for it to complete.
+        """
+        ...
+
+    def wait_for_writeback(self, end: int) -> None:
+        """Wait for the writeback that has been started before offset ``end``. This makes nothing durable.
+
+        Raises:
+            OSError: a write failed. Discard the file, because `fdatasync` will not report the failure again.
         """
         ...
 
@@ -199,6 +216,14 @@ class OSFile:
         This starts writeback of any dirty pages in the range, but does not wait for it to complete.
         """
         os.posix_fadvise(self._descriptor, offset, size, os.POSIX_FADV_DONTNEED)
+
+    def wait_for_writeback(self, end: int) -> None:
+        has_failed = end > 0 and SYNC_FILE_RANGE(self._descriptor, 0, end, _WAIT_FOR_WRITEBACK)
+        if has_failed and (number := ctypes.get_errno()) not in _UNSUPPORTED:
+            raise OSError(number, os.strerror(number), self._path or None)
+
+    def truncate(self, size: int) -> None:
+        self._call(os.ftruncate, size)
 
     def prefetch(self) -> None:
         """Start reading the beginning of the file with concurrent requests, so that their latencies overlap."""

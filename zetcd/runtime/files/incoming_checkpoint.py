@@ -14,6 +14,7 @@ from zetcd.core.checkpoint.receiving import NO_PARTIAL, PartialCheckpoint, Recei
 from zetcd.errors import CorruptCheckpoint
 from zetcd.runtime.files.checkpoints import CheckpointFiles, Verification, read_info
 from zetcd.runtime.files.durable import File
+from zetcd.runtime.files.write_behind import STEP_BYTES_MIN, flush_range
 
 _NAME: Final = re.compile(
     re.escape(INCOMING_PREFIX)
@@ -21,9 +22,6 @@ _NAME: Final = re.compile(
     + re.escape(PARTIAL_SUFFIX),
     re.ASCII,
 )
-#: The number of bytes between flushes. Regular flushing ensures that the log's fdatasync never has to wait for the
-#: entire file to be written.
-_FLUSH_BYTES: Final = 4 * 1024 * 1024
 
 
 class IncomingCheckpoint:
@@ -81,8 +79,8 @@ class IncomingCheckpoint:
         assert received.offset == self._length, "chunks must be appended in order"
         self._file.pwrite(received.body, received.offset)
         self._length += len(received.body)
-        if self._length - self._flushed >= _FLUSH_BYTES:
-            self._file.drop_cache(self._flushed, self._length - self._flushed)
+        if self._length - self._flushed >= STEP_BYTES_MIN:
+            flush_range(self._file, self._flushed, self._length - self._flushed)
             self._flushed = self._length
 
     def restart(self) -> None:

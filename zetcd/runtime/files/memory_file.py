@@ -1,4 +1,4 @@
-"""Gives secrets a path without writing them to a disk, for libraries that accept only files."""
+"""Creates files that never reach a disk, for snapshots and for secrets that a library accepts only as files."""
 
 from __future__ import annotations
 

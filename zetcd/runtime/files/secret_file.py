@@ -6,6 +6,7 @@ import os
 from typing import Final
 
 from zetcd.runtime.files.durable import File
+from zetcd.runtime.files.spill_file import SpillFile
 
 _BLOCK_BYTES: Final = 16
 _KEY_BYTES: Final = 32
@@ -18,7 +19,7 @@ class SecretFile:
     order. The contents are not authenticated.
     """
 
-    def __init__(self, file: File) -> None:
+    def __init__(self, file: File | SpillFile) -> None:
         """Wrap ``file`` and take ownership of it. The file must be empty."""
         self._file = file
         self._key = os.urandom(_KEY_BYTES)

@@ -7,11 +7,10 @@ fdatasync.
 from __future__ import annotations
 
 import contextlib
-import ctypes
 from pathlib import Path
 from typing import Final
 
-from zetcd.runtime.files.durable import File
+from zetcd.runtime.files.durable import SYNC_FILE_RANGE, File
 
 #: The minimum and maximum number of bytes to submit for writeback in one step.
 STEP_BYTES_MIN: Final = 512 * 1024
@@ -20,11 +19,16 @@ STEP_BYTES_MAX: Final = 8 * STEP_BYTES_MIN
 SWEEP_SECONDS: Final = 4.0
 #: The maximum number of steps in one pass.
 SWEEP_STEPS: Final = 160
-
-_SYNC_FILE_RANGE: Final = ctypes.CDLL(None).sync_file_range
-_SYNC_FILE_RANGE.argtypes = (ctypes.c_int, ctypes.c_int64, ctypes.c_int64, ctypes.c_uint)
+#: How much of a large file may be in the disk's queue, where the log's next sync has to wait behind it.
+QUEUED_BYTES_MAX: Final = 2 * 1024 * 1024
 #: The SYNC_FILE_RANGE_WRITE flag. It does not wait for the disk or hide errors from a later fsync.
 _START_WRITING: Final = 2
+
+
+def flush_range(file: File, offset: int, size: int) -> None:
+    """Start writing the next range of a large file, as soon as the disk has nearly caught up with the earlier ones."""
+    file.wait_for_writeback(offset - QUEUED_BYTES_MAX)
+    file.drop_cache(offset, size)
 
 
 class WriteBehind:
@@ -38,12 +42,15 @@ class WriteBehind:
         #: The time of the most recent writeback step.
         self._submitted_at = now
 
-    def advance(self, now: float) -> None:
-        """Submit as many bytes for writeback as the rate limit allows, without waiting for the disk."""
+    def advance(self, now: float, *, is_urgent: bool = False) -> None:
+        """Submit as many bytes for writeback as the rate limit allows. An urgent file does not wait for the disk."""
         allowed = int((now - self._submitted_at) * self._bytes_per_second)
         size = min(allowed, STEP_BYTES_MAX, self._file.size() - self.submitted_bytes)
         if size >= STEP_BYTES_MIN:
-            self._file.drop_cache(self.submitted_bytes, size)
+            if is_urgent:
+                self._file.drop_cache(self.submitted_bytes, size)
+            else:
+                flush_range(self._file, self.submitted_bytes, size)
             self.submitted_bytes += size
             self._submitted_at = now
 
@@ -90,4 +97,4 @@ class Sweep:
         self._next_step = now + SWEEP_SECONDS / SWEEP_STEPS
         # Reopen the file each time. Keeping it open would prevent a replaced store from being freed gradually.
         with self._path.open("rb", buffering=0) as file:
-            _SYNC_FILE_RANGE(file.fileno(), start, size, _START_WRITING)
+            SYNC_FILE_RANGE(file.fileno(), start, size, _START_WRITING)

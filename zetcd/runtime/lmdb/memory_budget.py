@@ -86,3 +86,13 @@ def budget_of(*, free_bytes: int, reserved_bytes: int, tmpfs_bytes: int) -> Memo
         min(max(spare // 2, 2 * small), tmpfs_bytes * 3 // 4),
         uses_reserve=small > spare // 3,
     )
+
+
+def snapshot_budget_of(*, free_bytes: int, reserved_bytes: int, store_bytes: int) -> int:
+    """Compute how much memory the clients' snapshots may use, counting their usage and the store's as free.
+
+    Snapshots get the half of the spare memory that is beyond the hard limit of the store and its copy. They also leave
+    the store a budget in which it can grow, which protects other members on the same machine too.
+    """
+    spare = free_bytes - reserved_bytes
+    return max(0, min(spare // 2, spare - 3 * with_growth(store_bytes)))

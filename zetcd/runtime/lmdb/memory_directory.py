@@ -2,7 +2,7 @@
 
     <tmpfs>/zetcd-store-<random>/     locked (flock) by the supervisor and all of its child processes
         owner                         a symlink to the ``db`` directory on disk
-        db/, tie                      see `zetcd.runtime.lmdb.places`
+        db/, tie, snapshot-use        see `zetcd.runtime.lmdb.places`
 
 The supervisor uses this module before starting its first actor and after its last actor has exited.
 """
@@ -25,7 +25,7 @@ import structlog
 
 from zetcd.config import Config
 from zetcd.errors import ConfigError, Problem
-from zetcd.runtime.lmdb.places import StoreDirectories
+from zetcd.runtime.lmdb.places import SNAPSHOT_USE_NAME, StoreDirectories
 from zetcd.runtime.lmdb.trust import is_tmpfs
 
 _PREFIX: Final = "zetcd-store-"
@@ -56,6 +56,7 @@ def with_memory_directory(config: Config) -> Iterator[Config]:
         if directory is None:
             directory = Path(tempfile.mkdtemp(prefix=_PREFIX, dir=base))
             locks.enter_context(_locked(directory, fcntl.LOCK_EX))
+        (directory / SNAPSHOT_USE_NAME).unlink(missing_ok=True)
         (directory / _OWNER_NAME).unlink(missing_ok=True)
         (directory / _OWNER_NAME).symlink_to(disk)
         try:

@@ -24,8 +24,20 @@ from zetcd.errors import DiskFailed
 from zetcd.messages.health import Shortage
 from zetcd.runtime.files.runtime_directory import make_private_directory
 from zetcd.runtime.lmdb import trust as lmdb_trust
-from zetcd.runtime.lmdb.memory_budget import MemoryBudget, budget_of, reserve_bytes, usable_space
-from zetcd.runtime.lmdb.places import TABLES_NAME, StoreDirectories, remove, reserve_lock
+from zetcd.runtime.lmdb.memory_budget import (
+    MemoryBudget,
+    budget_of,
+    reserve_bytes,
+    snapshot_budget_of,
+    usable_space,
+)
+from zetcd.runtime.lmdb.places import (
+    SNAPSHOT_USE_NAME,
+    TABLES_NAME,
+    StoreDirectories,
+    remove,
+    reserve_lock,
+)
 from zetcd.runtime.lmdb.saved_file import CHECKSUM_NAME
 from zetcd.runtime.processes.memory import Memory
 
@@ -128,7 +140,29 @@ class MemoryPlacement(Placement):
         """Return the current memory budget."""
         if not self.prefers_memory:
             return MemoryBudget(0, 0)
-        return self._budget(self._memory.free_bytes(held_bytes), self._tmpfs(held_bytes)[1])
+        return self._budget(self._free_bytes(held_bytes), self._tmpfs(held_bytes)[1])
+
+    def _free_bytes(self, held_bytes: int) -> int:
+        """Return the free memory, including that of snapshots, because they give way to the store."""
+        snapshots = _file_bytes(self.directories.memory_dir, SNAPSHOT_USE_NAME)
+        return self._memory.free_bytes(held_bytes + snapshots)
+
+    def snapshot_budget(self, store_bytes: int) -> int:
+        """Return how much memory the clients' snapshots may use beside a store of at least ``store_bytes``."""
+        if not self.prefers_memory:
+            return 0
+        return snapshot_budget_of(
+            free_bytes=self._free_bytes(self.held_bytes()),
+            reserved_bytes=self._reserved_bytes,
+            store_bytes=max(store_bytes, self.file_bytes()),
+        )
+
+    def record_snapshot_bytes(self, used_bytes: int) -> None:
+        """Tell all of the member's processes how much memory the clients' snapshots are using."""
+        path = self.directories.memory_dir / SNAPSHOT_USE_NAME
+        with suppress(OSError):
+            path.touch(0o600)
+            os.truncate(path, used_bytes)
 
     def _budget(self, free: int = sys.maxsize, room: int = sys.maxsize) -> MemoryBudget:
         room = usable_space(room, self.index_bytes)
@@ -291,8 +325,8 @@ def record_tmpfs_failure(config: Config) -> bool:
     return True
 
 
-def _file_bytes(directory: Path) -> int:
+def _file_bytes(directory: Path, name: str = TABLES_NAME) -> int:
     try:
-        return (directory / TABLES_NAME).stat().st_size
+        return (directory / name).stat().st_size
     except FileNotFoundError:
         return 0

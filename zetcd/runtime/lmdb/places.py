@@ -37,6 +37,8 @@ from zetcd.runtime.lmdb import trust as lmdb_trust
 from zetcd.runtime.lmdb.saved_file import CHECKSUM_NAME, TEMP_NAME, load_file, save_file
 
 TABLES_NAME: Final = "data.mdb"
+#: A sparse file in the memory directory. Its size is the amount of memory that snapshots for clients are using.
+SNAPSHOT_USE_NAME: Final = "snapshot-use"
 _LOCK_NAME: Final = "lock.mdb"
 _BINDING_NAME: Final = "tie"
 #: The space to preallocate for the lock file. LMDB memory-maps the lock file, so without preallocation, a full tmpfs

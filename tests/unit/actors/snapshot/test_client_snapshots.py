@@ -10,6 +10,8 @@ import lmdb
 import pytest
 
 from tests.doubles.clock import ManualClock
+from tests.doubles.files import MemoryFileSystem
+from tests.moving_store import Member, moving_store
 from tests.unit.actors.pressured_clock import PressuredClock
 from tests.unit.core.etcd_snapshot.bolt.files import reader_of
 from tests.unit.core.mvcc.small_store import SmallStore
@@ -32,7 +34,12 @@ GATEWAY, OTHER = Address(ActorRole.GATEWAY, 0), Address(ActorRole.ETCD_GATEWAY, 
 
 class Stage:
     def __init__(
-        self, directory: Path, keys: EncryptionKeys | None = None, clock: ManualClock | None = None
+        self,
+        directory: Path,
+        keys: EncryptionKeys | None = None,
+        clock: ManualClock | None = None,
+        placement=None,
+        disk=None,
     ) -> None:
         (directory / "db").mkdir()
         self.directory = directory / "snap"
@@ -44,11 +51,12 @@ class Stage:
         self.parts: list[tuple[Address, SnapshotPart]] = []
         self.now = 100.0
         self.backups = Backups(
-            CheckpointFiles(OSFileSystem(), str(self.directory), 1),
+            CheckpointFiles(disk or OSFileSystem(), str(self.directory), 1),
             clock=clock or ManualClock(),
             first_id=1000,
             write_bytes_per_second=1 << 26,
             send=self._send,
+            placement=placement,
         )
 
     def _send(self, to: Address, part: SnapshotPart) -> bool:
@@ -124,7 +132,7 @@ def test_a_snapshot_needs_one_file_and_holds_no_transaction(stage: Stage) -> Non
     while not stage.parts:
         stage.backups.advance(stage.source, stage.now)
         seen.add((len(stage.names()), stage.backend.open_reads()))
-    assert seen == {(1, 0)}
+    assert seen == {(0, 0), (1, 0)}
 
 
 def test_a_snapshot_begins_again_if_its_history_is_removed(stage: Stage) -> None:
@@ -243,3 +251,62 @@ def test_each_phase_shows_its_progress(stage: Stage) -> None:
         seen.append(dict(stage.backups.facts())["progress"])
     assert {each.split()[0] for each in seen} == {"writing", "hashing", "sending"}
     assert "writing a snapshot: 100%" in seen
+
+
+@pytest.fixture
+def member(tmp_path: Path) -> Iterator[Member]:
+    with moving_store(tmp_path / "member", tmp_path) as member:
+        yield member
+
+
+def download(stage: Stage, part: SnapshotPart) -> bytes:
+    content = part.blob
+    while len(content) < part.total_bytes:
+        stage.read(part.snapshot_id, len(content))
+        content += stage.settle().blob
+    assert hashlib.sha256(content[:-32]).digest() == content[-32:]
+    return content
+
+
+def test_snapshots_stay_in_memory_until_it_runs_short(tmp_path: Path, member: Member) -> None:
+    stage = Stage(tmp_path, placement=member.placement)
+    for number in range(30):
+        stage.store.put(b"k%d" % number, bytes([number]) * 100_000)
+    parts = []
+    for _ in range(backups.BACKUPS_MAX):
+        stage.read(0, 0)
+        stage.now += 1
+        parts.append(stage.settle())
+    from_memory = download(stage, parts.pop())
+    assert stage.names() == []
+
+    member.set_free(500)
+    stage.now += 1
+    stage.settle()
+    assert len(stage.names()) == len(parts)
+    assert {download(stage, part) for part in parts} == {from_memory}
+    assert stage.names() == []
+    stage.backend.close()
+
+
+def test_the_memory_of_snapshots_counts_as_free_for_the_store(member: Member) -> None:
+    member.set_free(1)
+    member.placement.record_snapshot_bytes(100 << 20)
+    assert member.is_in_memory_after(1)
+    member.placement.record_snapshot_bytes(0)
+    assert not member.is_in_memory_after(1)
+
+
+@pytest.mark.parametrize(("timeout", "waits"), [(0, True), (3600, True), (5, False)])
+def test_a_file_waits_for_the_disk_unless_its_client_would_time_out(tmp_path, timeout, waits):
+    disk, clock = MemoryFileSystem(), ManualClock()
+    stage = Stage(tmp_path, clock=clock, disk=disk)
+    for number in range(50):
+        stage.store.put(b"k%d" % number, bytes(100_000))
+    stage.backups.read(GATEWAY, SnapshotRead(1, 0, 0, timeout_seconds=timeout), 0.0)
+    while not stage.parts:
+        clock.advance(1)
+        stage.backups.advance(stage.source, clock.now())
+    stage.backups.close()
+    stage.backend.close()
+    assert ("wait_for_writeback" in disk.calls) == waits
