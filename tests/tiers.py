@@ -124,6 +124,7 @@ OVERLAPPING = {
     f"{_ROUND}[EIO": f"{_ROUND}[xfs",
     "tests/robustness/test_cutover.py": f"{_REAL}/standby/test_cutover.py",
     "tests/robustness/test_harness.py::test_a_cluster_that_does_not_sync": "tests/robustness/test_checkers.py",
+    f"{_SEEDS}_with_background_work": "tests/unit/runtime/files/test_log_background.py",
     f"{_SEEDS}_with_priorities": f"{_REAL}/test_leader_priority.py",
     **{f"{_OPERATOR}[{seed}]": f"{_OPERATOR}[1]" for seed in (41, 61, 81)},
     f"{_SEARCH}[removal-and-elections]": f"{_SEARCH}[removal]",

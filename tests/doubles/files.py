@@ -3,13 +3,13 @@
 The file system tracks both the content that a running process sees and the content that is guaranteed to be on disk. A
 crash mixes the two, as it can on a real machine. Each unsynced page is lost or preserved independently. Directory
 changes that have not been synced survive only up to some point in their sequence, because file systems journal them in
-order.
+order. POSIX does not promise that order, so a crash can also lose selected operations.
 """
 
 from __future__ import annotations
 
 import errno
-from collections.abc import Callable
+from collections.abc import Callable, Collection
 from functools import partial
 from typing import Final
 
@@ -107,8 +107,7 @@ class MemoryFile:
 
     def fdatasync(self) -> None:
         """Make the content durable."""
-        self._system.syncing = self._node
-        self._system.note("fdatasync")
+        self._system.note("fdatasync", self._node)
         self._system.syncing = None
         self._node.sync()
 
@@ -150,13 +149,17 @@ class MemoryFileSystem:
         self._page_bytes = page_bytes
         self._names: dict[str, _Node] = {}
         self._durable_names: dict[str, _Node] = {}
-        #: Directory changes that are not durable yet. Each is a path and its new node, or None if the path was removed.
-        self._changes: list[tuple[str, _Node | None]] = []
+        #: Directory changes that are not durable yet. Each is a path, its new node or None if the path was removed,
+        #: and the number of the operation. Both changes of a rename have the same number.
+        self._changes: list[tuple[str, _Node | None, int]] = []
+        self._operation = 0
         self._locked: list[_Node] = []
         #: The space available for copies, in bytes.
         self.room_bytes = 1 << 62
         #: Number of calls so far, by kind.
         self.calls: dict[str, int] = {}
+        #: Hook that runs before the other hooks, and may let other tasks use the disk.
+        self.preempt: Callable[[], None] | None = None
         #: Hook that runs before each disk operation and receives the kind of operation. It may raise `OSError`.
         self.before_call: Callable[[str], None] | None = None
         #: Hook that runs after `before_call`. It may inspect the state but must not change it.
@@ -164,8 +167,12 @@ class MemoryFileSystem:
         #: The file whose fdatasync is in progress. Only valid inside `before_call`.
         self.syncing: _Node | None = None
 
-    def note(self, kind: str) -> None:
+    def note(self, kind: str, syncing: _Node | None = None) -> None:
         """Count a call and run the test's hooks, which may inject a failure."""
+        if self.preempt is not None:
+            self.preempt()
+        self.syncing = syncing or self.syncing
+        self._operation += 1
         self.calls[kind] = self.calls.get(kind, 0) + 1
         if self.before_call is not None:
             self.before_call(kind)
@@ -222,10 +229,10 @@ class MemoryFileSystem:
     def sync_directory(self, path: str) -> None:
         """Make the entries of the directory ``path`` durable, without affecting other directories."""
         self.note("sync_directory")
-        left: list[tuple[str, _Node | None]] = []
-        for changed, node in self._changes:
+        left: list[tuple[str, _Node | None, int]] = []
+        for changed, node, operation in self._changes:
             if changed.rpartition("/")[0] != path:
-                left.append((changed, node))
+                left.append((changed, node, operation))
             elif node is None:
                 self._durable_names.pop(changed, None)
             else:
@@ -258,7 +265,7 @@ class MemoryFileSystem:
         self._locked.clear()
 
     def _rebind(self, path: str, node: _Node | None) -> None:
-        self._changes.append((path, node))
+        self._changes.append((path, node, self._operation))
         if node is None:
             del self._names[path]
         else:
@@ -272,11 +279,16 @@ class MemoryFileSystem:
         """Return the number of unsynced directory changes."""
         return len(self._changes)
 
+    def unsynced_operations(self, directory: str) -> list[int]:
+        """Return the numbers of the unsynced creations, renames and removals in ``directory``."""
+        return sorted({each for path, _, each in self._changes if path.startswith(directory + "/")})
+
     def crash(
         self,
         keeps_page: Callable[[str, int], bool],
         *,
         names_kept: int = 0,
+        lost_operations: Collection[int] = (),
         directory: str = "",
     ) -> MemoryFileSystem:
         """Return the file system as a new process would find it if the power failed now.
@@ -284,10 +296,13 @@ class MemoryFileSystem:
         Args:
             keeps_page: takes the path and number of an unsynced page and returns whether the page reached the disk.
             names_kept: the number of unsynced directory changes that reached the disk, counting from the oldest.
+            lost_operations: those of the `unsynced_operations` that are lost even if later ones are kept.
             directory: include only the files in this directory, or all files if empty.
         """
         names = dict(self._durable_names)
-        for path, node in self._changes[:names_kept]:
+        for path, node, operation in self._changes[:names_kept]:
+            if operation in lost_operations:
+                continue
             if node is None:
                 names.pop(path, None)
             else:
@@ -318,7 +333,8 @@ class MemoryFileSystem:
 
         left._names = {path: copied(node) for path, node in self._names.items()}
         left._durable_names = {path: copied(node) for path, node in self._durable_names.items()}
-        left._changes = [(path, node and copied(node)) for path, node in self._changes]
+        left._changes = [(path, node and copied(node), each) for path, node, each in self._changes]
+        left._operation = self._operation
         return left
 
     # --- for tests -------------------------------------------------------------------------------

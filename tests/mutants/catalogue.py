@@ -10,6 +10,7 @@ from tests.mutants.handover import HANDOVER
 from tests.mutants.histories import HISTORIES
 from tests.mutants.lists_and_copies import LISTS_AND_COPIES
 from tests.mutants.locks import LOCKS
+from tests.mutants.log_background import LOG_BACKGROUND
 from tests.mutants.lost_disks import LOST_DISKS
 from tests.mutants.mutant import Mutant
 from tests.mutants.old_disks import OLD_DISKS
@@ -29,6 +30,7 @@ MUTANTS: Final[tuple[Mutant, ...]] = (
     *HISTORIES,
     *LISTS_AND_COPIES,
     *LOCKS,
+    *LOG_BACKGROUND,
     *ROLL_BACKS,
     *LOST_DISKS,
     *OLD_DISKS,

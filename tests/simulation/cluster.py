@@ -371,7 +371,7 @@ def run_seed(
     # A run produces little garbage until it ends, and repeated collections would take a tenth of the run time.
     gc.disable()
     try:
-        world = World(seed, is_traced=is_traced, is_mild=is_mild, is_upgraded=is_upgraded)
-        return Cluster(world).run()
+        with World(seed, is_traced=is_traced, is_mild=is_mild, is_upgraded=is_upgraded) as world:
+            return Cluster(world).run()
     finally:
         gc.enable()

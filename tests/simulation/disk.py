@@ -50,14 +50,19 @@ def kill_at(disk: MemoryFileSystem, calls: int, *, is_power_loss: bool) -> None:
     disk.before_call = count_down
 
 
-def after_power_loss(disk: MemoryFileSystem, rng: random.Random) -> MemoryFileSystem:
+def after_power_loss(
+    disk: MemoryFileSystem, rng: random.Random, unordered: str | None = None
+) -> MemoryFileSystem:
     """Return the disk as it might look after a power loss.
 
     A random subset of the unsynced pages survives, along with a random prefix of the unsynced directory changes.
+    In the directory ``unordered``, operations within that prefix can be lost too.
     """
     share = rng.choice((0.0, 0.5, 0.5, 1.0))
     keeps: Callable[[str, int], bool] = lambda _path, _page: rng.random() < share  # noqa: E731
-    return disk.crash(keeps, names_kept=rng.randint(0, disk.unsynced_names()))
+    operations = disk.unsynced_operations(unordered) if unordered else []
+    lost = [each for each in operations if rng.random() < 0.5]
+    return disk.crash(keeps, names_kept=rng.randint(0, disk.unsynced_names()), lost_operations=lost)
 
 
 def only_what_is_sure(disk: MemoryFileSystem, directory: str) -> MemoryFileSystem:

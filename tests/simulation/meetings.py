@@ -426,10 +426,10 @@ def run_meeting(seed: int, *, is_traced: bool = False, story: int | None = None)
     """
     gc.disable()
     try:
-        world = World(seed, is_traced=is_traced)
-        chosen = STORIES[seed % len(STORIES) if story is None else story]
-        world.note(chosen.__name__, "")
-        chosen(world)
-        return Result(world.digest, {}, dict(sorted(world.counts.items())), 0, 0, 0.0)
+        with World(seed, is_traced=is_traced) as world:
+            chosen = STORIES[seed % len(STORIES) if story is None else story]
+            world.note(chosen.__name__, "")
+            chosen(world)
+            return Result(world.digest, {}, dict(sorted(world.counts.items())), 0, 0, 0.0)
     finally:
         gc.enable()

@@ -15,6 +15,7 @@ import zmq
 
 from tests.doubles.files import MemoryFileSystem
 from tests.doubles.mailbox import MemoryMailbox
+from tests.simulation.background import SimulatedBackground
 from tests.simulation.disk import Killed, after_power_loss
 from tests.simulation.former_log import as_of_0_2
 from tests.simulation.gateways import (
@@ -120,6 +121,7 @@ class SimulatedNode:
     #: Whether the node is allowed to stop permanently when it encounters an older history.
     may_yield = False
     is_scrubbing = False
+    _background: SimulatedBackground | None = None
 
     def __init__(
         self,
@@ -410,9 +412,12 @@ class SimulatedNode:
         return self._wal_of(setting, open_log(self.disk, _LOG_DIRECTORY, self.log_options()))
 
     def _wal_of(self, setting: ActorContext, storage: LogStorage) -> wal_actor.WalActor:
+        if self.world.has_log_background:
+            rng = self.world.rng(f"background {self.name} {self.world.step}")
+            storage.background = self._background = SimulatedBackground(self, rng)
         if storage.is_pristine and self._is_founder:
             storage.append([wal_actor.bootstrap_append(self.config)])
-        return wal_actor.WalActor(
+        actor = wal_actor.WalActor(
             setting.mailbox,
             setting.clock,
             storage,
@@ -421,6 +426,9 @@ class SimulatedNode:
             sender=SimulatedSender(self._network, self.node_id, self.known_peers),
             release=ReleaseOptions.of(self.config),
         )
+        if self._background is not None:
+            self._background.run_beside(actor)
+        return actor
 
     def _apply(self, setting: ActorContext) -> apply_actor.ApplyActor:
         shortfall = DamagedFiles()
@@ -553,6 +561,8 @@ class SimulatedNode:
     def _bury(self, address: Address) -> None:
         """Terminate a process, closing its files and sockets but leaving its writes in the page cache."""
         if address == WAL:
+            if self._background is not None:
+                self._background.tasks.kill()
             self.disk.unlock_all()
         if address == RAFT and self._links is not None:
             self._links.close()
@@ -585,7 +595,8 @@ class SimulatedNode:
         for address in (*ACTORS, SUPERVISOR):
             self._bury(address)
         if is_power_loss:
-            self.disk = after_power_loss(self.disk, self._rng)
+            unordered = _LOG_DIRECTORY if self.world.has_log_background else None
+            self.disk = after_power_loss(self.disk, self._rng, unordered)
             self.disk.observer = self._observe_disk
             self._store_file.lose_power()
             self._boot += 1

@@ -93,8 +93,8 @@ def run_stall(seed: int, *, is_traced: bool = False) -> Result:
     """
     gc.disable()
     try:
-        world = World(seed, is_traced=is_traced)
-        _run(world)
-        return Result(world.digest, {}, dict(sorted(world.counts.items())), 0, 0, 0.0)
+        with World(seed, is_traced=is_traced) as world:
+            _run(world)
+            return Result(world.digest, {}, dict(sorted(world.counts.items())), 0, 0, 0.0)
     finally:
         gc.enable()

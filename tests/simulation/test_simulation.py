@@ -17,6 +17,7 @@ from tests.simulation.invariants.answers import MODELS
 from tests.simulation.meetings import STORIES, run_meeting
 from tests.simulation.quiet import quiet_log
 from tests.simulation.stalls import run_stall
+from tests.simulation.world import FIRST_BACKGROUND_SEED
 
 pytestmark = pytest.mark.simulation
 
@@ -175,6 +176,13 @@ def test_promises_hold_with_priorities() -> None:
     assert any(run(number).get("preferred leads") for number in range(1010, 1110, 10))
 
 
+@pytest.mark.timeout(600)
+def test_promises_hold_with_background_work() -> None:
+    numbers = range(FIRST_BACKGROUND_SEED, FIRST_BACKGROUND_SEED + _GROUP)
+    seen = {kind for number in numbers for kind in run(number)}
+    assert {"spare", "reserve", "died", "power loss"} <= seen
+
+
 @pytest.mark.parametrize(("number", "kind"), regressions())
 def test_seeds_that_once_failed_pass(number: int, kind: str) -> None:
     if kind == "upgrade" and not released.is_in_history():
@@ -195,8 +203,10 @@ def digest_in_new_process(seed: int, hash_seed: str) -> str:
 
 
 def test_the_same_seed_gives_the_same_run_whatever_the_hash_seed() -> None:
+    """These seeds run the log's background tasks, whose order must be reproducible too."""
+    number = FIRST_BACKGROUND_SEED + 1
     with quiet_log():
-        here = run_seed(7).digest
-        assert run_seed(7).digest == here
-        assert run_seed(8).digest != here
-    assert digest_in_new_process(7, "1") == digest_in_new_process(7, "2") == here
+        here = run_seed(number).digest
+        assert run_seed(number).digest == here
+        assert run_seed(number + 1).digest != here
+    assert digest_in_new_process(number, "1") == digest_in_new_process(number, "2") == here

@@ -9,17 +9,22 @@ from __future__ import annotations
 import hashlib
 import random
 from collections.abc import Callable
+from contextlib import ExitStack
 from heapq import heappop, heappush
+from typing import Final
 
 from tests.doubles.clock import ManualClock
+
+#: The first seed that runs the log's background work. Regressions and mutants rely on the schedules of lower seeds.
+FIRST_BACKGROUND_SEED: Final = 2001
 
 
 class Violation(AssertionError):
     """Raised when an invariant is violated."""
 
 
-class World:
-    """Provides simulated time, randomness and the event trace."""
+class World(ExitStack):
+    """Provides simulated time, randomness and the event trace. Closing it ends all background tasks."""
 
     def __init__(
         self,
@@ -29,7 +34,10 @@ class World:
         is_mild: bool = False,
         is_upgraded: bool = False,
     ) -> None:
+        super().__init__()
         self.seed = seed
+        #: Whether logs prepare, name and delete their segments in the background, as they do in production.
+        self.has_log_background = seed >= FIRST_BACKGROUND_SEED and not is_mild
         #: In a mild run, clocks do not drift, frames have no extreme delays, all nodes know each other's addresses, and
         #: disks are never partially lost.
         self.is_mild = is_mild

@@ -257,6 +257,7 @@ def run_accident(seed: int, *, is_traced: bool = False) -> Result:
     """
     gc.disable()
     try:
-        return Accident(World(seed, is_traced=is_traced)).run()
+        with World(seed, is_traced=is_traced) as world:
+            return Accident(world).run()
     finally:
         gc.enable()
