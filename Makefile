@@ -66,12 +66,16 @@ NEWEST_TESTS := $(LOWEST_TESTS) tests/unit/client tests/unit/test_supervisor.py 
   tests/integration/test_single_node.py::test_the_api_end_to_end tests/integration/python_client/test_holders.py
 # Runs benchmarks and tests against the compiled build. PYTHONSAFEPATH stops the source tree from shadowing it.
 COMPILED := PYTHONSAFEPATH=1 PYTHONPATH="$(CURDIR)/$(RELEASE):$(CURDIR)"
-PREFER_COMPILED = $(MAKE) --no-print-directory $(RELEASE)/.stamp || { rm -rf $(RELEASE); echo "zetcd: measuring the sources"; }
 # Tests of real processes run the compiled wheel, which users install. ZETCD_COMPILE=0 selects the sources instead.
 BUILD := $(if $(filter 0,$(ZETCD_COMPILE)),,$(RELEASE)/.stamp)
 # The manual's tests run `make wheel`. Run it first, so that it does not replace a build that tests are using.
 CURRENT_BUILD := $(if $(BUILD),wheel)
 BUILD_PYTHON := env $(if $(BUILD),$(COMPILED) ZETCD_IS_COMPILED=1) $(BIN)/python
+# Benchmarks choose their build in the same way, but fall back to the sources if the wheel cannot be compiled.
+PREFER_COMPILED = $(if $(BUILD),$(MAKE) --silent $(BUILD) || { rm -rf $(RELEASE); $(SAY_SOURCES); },$(SAY_SOURCES))
+SAY_SOURCES := echo "zetcd: measuring the uncompiled sources, which use up to twice as much CPU"
+RUN_BENCH := env $(if $(BUILD),$(COMPILED)) $(BIN)/python -m bench
+SWEEP_KIND = $(or $(filter fsync,$(SWEEP)),sweep)
 RUN_TESTS := $(BUILD_PYTHON) -m pytest -o pythonpath=
 # Runs the tests that a marker expression selects. The models patch classes, so they need the sources.
 run_tier = $(RUN_TESTS) -n $(or $(JOBS),3) -m "$(1) and not interpreted" $(PYTEST) $(MAY_SELECT_NONE); \
@@ -488,46 +492,47 @@ test-kubernetes: $(VENV)/.dev-stamp ## run the scenarios on a real Kubernetes cl
 .PHONY: bench
 bench: $(VENV)/.bench-stamp ## compare latency under load with etcd; takes twenty minutes (SETUPS=three ROUNDS=1; WORKLOADS="put-100 get-100" for closed loops)
 	@$(PREFER_COMPILED)
-	$(COMPILED) exec $(BIN)/python -m bench $(if $(WORKLOADS),short $(WORKLOADS),curve $(SETUPS)) $(if $(ROUNDS),--rounds $(ROUNDS))
+	exec $(RUN_BENCH) $(if $(WORKLOADS),short $(WORKLOADS),curve $(SETUPS)) $(if $(ROUNDS),--rounds $(ROUNDS))
 
 .PHONY: bench-sweep
-bench-sweep: $(VENV)/.bench-stamp ## measure zetcd and etcd on slow and stalled devices, as root (SWEEP="targets --keys 20000"; SWEEP=--help)
-	@$(PREFER_COMPILED)
-	$(COMPILED) exec $(BIN)/python -m bench sweep $(SWEEP)
+bench-sweep: $(VENV)/.bench-stamp ## measure slow disks: SWEEP=fsync plots throughput against fsync latency in three minutes; as root, the default also stalls devices (SWEEP=--help)
+	@$(BIN)/python -m bench check $(SWEEP_KIND)
+	$(PREFER_COMPILED)
+	exec $(RUN_BENCH) $(SWEEP_KIND) $(filter-out fsync,$(SWEEP))
 
 .PHONY: bench-production
 bench-production: $(VENV)/.bench-stamp ## compare with etcd on busy cores, long lists and, as root, suddenly slow disks; takes ten minutes (PARTS="one lists" ROUNDS=1)
 	@$(PREFER_COMPILED)
-	$(COMPILED) exec $(BIN)/python -m bench production $(PARTS) $(if $(ROUNDS),--rounds $(ROUNDS))
+	exec $(RUN_BENCH) production $(PARTS) $(if $(ROUNDS),--rounds $(ROUNDS))
 
 .PHONY: bench-apiserver
 bench-apiserver: $(VENV)/.bench-stamp ## measure a real kube-apiserver on zetcd and on etcd (APISERVER=its path; otherwise micromamba installs it)
 	@$(NEED_APISERVER)
 	$(PREFER_COMPILED)
-	$(COMPILED) exec $(BIN)/python -m bench apiserver --program "$(APISERVER)" $(if $(ROUNDS),--rounds $(ROUNDS))
+	exec $(RUN_BENCH) apiserver --program "$(APISERVER)" $(if $(ROUNDS),--rounds $(ROUNDS))
 
 .PHONY: bench-control-plane
 bench-control-plane: $(VENV)/.bench-stamp ## find the slowest disk on which a Kubernetes control plane stays up, as root; takes twenty minutes (DELAYS="500 1000"; APISERVER as above)
 	@$(NEED_APISERVER)
 	$(PREFER_COMPILED)
-	$(COMPILED) exec $(BIN)/python -m bench control_plane --program "$(APISERVER)" $(if $(DELAYS),--delays $(DELAYS))
+	exec $(RUN_BENCH) control_plane --program "$(APISERVER)" $(if $(DELAYS),--delays $(DELAYS))
 
 .PHONY: bench-standby
 bench-standby: $(VENV)/.bench-stamp ## measure standby lag, cutover pause, pass-through and region switchover; takes five minutes (APISERVER as above)
 	@$(NEED_APISERVER)
 	$(PREFER_COMPILED)
-	$(COMPILED) exec $(BIN)/python -m bench standby --program "$(APISERVER)"
+	exec $(RUN_BENCH) standby --program "$(APISERVER)"
 
 .PHONY: bench-distance
 bench-distance: $(VENV)/.bench-stamp ## compare request and catch-up times with etcd for members 80 ms apart, as root; takes three minutes
 	@$(PREFER_COMPILED)
-	$(COMPILED) exec $(BIN)/python -m bench distance
+	exec $(RUN_BENCH) distance
 
 .PHONY: soak
 soak: $(VENV)/.bench-stamp ## run a real kube-apiserver, clients and faults for two hours, and plot resource growth (MINUTES=10; APISERVER as above)
 	@$(NEED_APISERVER)
 	$(PREFER_COMPILED)
-	$(COMPILED) exec $(BIN)/python -m bench soak --program "$(APISERVER)" $(if $(MINUTES),--minutes $(MINUTES))
+	exec $(RUN_BENCH) soak --program "$(APISERVER)" $(if $(MINUTES),--minutes $(MINUTES))
 
 # --- Setup. These rules are idempotent, and run again when a stamp file is older than its inputs. ---
 # The lock files are complete. Without --no-deps, Debian 12's pip can ignore the pin for a package with extras.
@@ -596,6 +601,7 @@ $(RELEASE)/.stamp: $(VENV)/.dev-stamp $(shell find zetcd -type f -not -name '*.p
 	    exit 1
 	  fi
 	fi
+	echo "zetcd: compiling the wheel, which takes about five minutes; with ZETCD_COMPILE=0, tests and benchmarks use the sources"
 	rm -rf $(RELEASE) build/wheel
 	ZETCD_COMPILE=1 $(PIP) wheel --no-deps --no-build-isolation --wheel-dir build/wheel .
 	$(BIN)/python -m zipfile -e build/wheel/*.whl $(RELEASE)

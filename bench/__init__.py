@@ -29,6 +29,7 @@ Other programs
     `micro` measures the gRPC transport without a cluster.
 
 Files
+    fsync                the README's benchmark: put throughput against fsync latency
     scenarios, sweep     other `__main__` commands: background workloads and a range of disk speeds
     production           a busy host, an idle member, long lists and disks that suddenly become slow
     tls, builds          certificates for mutual TLS, and earlier releases to compare with

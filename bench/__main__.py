@@ -9,19 +9,25 @@ from pathlib import Path
 
 from bench import experiments, tls
 from bench.curve import SETUPS, run_curve
+from bench.fsync import WITHOUT_GO, run_fsync
 from bench.guard import ROOT, RUNS_DIR, Refused, clean, interruptible, only_one
+from bench.peers.build import BuildFailed, BuildUnavailable, require_go
 from bench.report import write_report
 from bench.report.publishing import directory_of, publish
 from bench.results import Session, from_json
 from bench.scenarios import SCENARIOS, Size, run_scenarios
 from bench.session import ETCD, NATIVE, ZETCD, Options, new_session, run_rounds
 from bench.sweep import command as sweep_command
+from bench.systems.device import device_missing
+from bench.systems.slow_disk import require_slow_disks
 from bench.workloads import WORKLOADS, chosen
 
 #: Time budget for the short benchmark suite on two cores, including report generation.
 _SHORT_MINUTES = 9.0
 _SHORT_SECONDS = 2.5
 _SWEEP_SECONDS = 10.0
+#: Eight runs of this length, with their starts and stops, fit into five minutes on a small machine.
+_FSYNC_SECONDS = 15.0
 _CURVE_SECONDS = 1.5
 _REPEATS = 5
 
@@ -53,21 +59,16 @@ def _measure(
     """Run one part of the benchmark, clean up, and report the results even if the run was interrupted."""
     options = _options(arguments)
     code = 0
-    try:
-        with interruptible(), only_one(options.runs_dir):
-            session = new_session(options)
-            if not options.systems:
-                raise Refused(
-                    "neither system can be measured here: " + "; ".join(session.absent.values())
-                )
-            try:
-                run(session, options)
-            except KeyboardInterrupt:
-                session.notes.append("interrupted: the results are incomplete")
-                code = 130
-    except Refused as error:
-        print(f"bench: {error}", file=sys.stderr)
-        return 1
+    with interruptible(), only_one(options.runs_dir):
+        session = new_session(options)
+        if not options.systems:
+            reasons = "; ".join(dict.fromkeys(session.absent.values()))
+            raise Refused(f"neither system can be measured here: {reasons}")
+        try:
+            run(session, options)
+        except KeyboardInterrupt:
+            session.notes.append("interrupted: the results are incomplete")
+            code = 130
     write_report(session, _directory(arguments, part))
     return code
 
@@ -90,6 +91,31 @@ def _curve(arguments: argparse.Namespace) -> int:
 
 def _sweep(arguments: argparse.Namespace) -> int:
     return _measure(arguments, "sweep", sweep_command.work_of(arguments))
+
+
+def _fsync(arguments: argparse.Namespace) -> int:
+    for name in ("rounds", "seconds"):
+        if not (value := getattr(arguments, name)) > 0:
+            raise ValueError(f"--{name} is {value}; it must be above 0")
+    known = (ETCD, ZETCD, NATIVE)
+    if unknown := [each for each in arguments.systems.split(",") if each not in known]:
+        raise ValueError(f"no such system: {unknown[0]!r}; choose from {', '.join(known)}")
+    require_slow_disks()
+    return _measure(arguments, "fsync", run_fsync)
+
+
+def _check(arguments: argparse.Namespace) -> int:
+    """Check a benchmark's tools, so that make can stop before it spends minutes on compiling."""
+    print("bench: checking the C compiler and Go", flush=True)
+    if arguments.benchmark == "fsync" or device_missing():
+        require_slow_disks()
+    try:
+        require_go("loadgen")
+    except (BuildUnavailable, BuildFailed) as error:
+        if arguments.benchmark != "fsync":
+            raise Refused(f"{error}, or run `make bench-sweep SWEEP=fsync`") from error
+        print(f"bench: {error}\nbench: {WITHOUT_GO}")
+    return 0
 
 
 def _scenarios(arguments: argparse.Namespace) -> int:
@@ -128,12 +154,8 @@ def _list(_arguments: argparse.Namespace) -> int:
 
 
 def _clean(arguments: argparse.Namespace) -> int:
-    try:
-        for left in clean(Path(arguments.dir)):
-            print(f"removed {left}")
-    except Refused as error:
-        print(f"bench: {error}", file=sys.stderr)
-        return 1
+    for left in clean(Path(arguments.dir)):
+        print(f"removed {left}")
     return 0
 
 
@@ -141,6 +163,17 @@ def parser() -> argparse.ArgumentParser:
     """Build the top-level argument parser."""
     main = argparse.ArgumentParser(prog="python -m bench", description="zetcd beside etcd")
     commands = main.add_subparsers(dest="command", required=True)
+    _add_benchmarks(commands)
+    _add_utilities(commands)
+    for name, summary in experiments.summaries().items():
+        commands.add_parser(name, help=summary.replace("%", "%%"))
+    return main
+
+
+def _add_benchmarks(commands: argparse._SubParsersAction) -> None:
+    fsync = commands.add_parser("fsync", help="puts per second against fsync latency")
+    _common(fsync, rounds=1, seconds=_FSYNC_SECONDS, minutes=0.0)
+    fsync.set_defaults(run=_fsync)
     curve = commands.add_parser("curve", help="latency against offered load")
     _common(curve, rounds=3, seconds=_CURVE_SECONDS, minutes=0.0)
     curve.add_argument("names", nargs="*", metavar="SETUP", help=f"of {', '.join(SETUPS)}")
@@ -168,6 +201,12 @@ def parser() -> argparse.ArgumentParser:
     scenarios.add_argument("names", nargs="*", metavar="SCENARIO")
     scenarios.add_argument("--keys", type=int, default=1_000_000)
     scenarios.set_defaults(run=_scenarios)
+
+
+def _add_utilities(commands: argparse._SubParsersAction) -> None:
+    check = commands.add_parser("check", help="check that a benchmark's tools are installed")
+    check.add_argument("benchmark", choices=("fsync", "sweep"))
+    check.set_defaults(run=_check)
     report = commands.add_parser(
         "report", help="make tables, plots and page again from results.json"
     )
@@ -182,9 +221,6 @@ def parser() -> argparse.ArgumentParser:
     cleaning = commands.add_parser("clean", help="remove what an earlier run left")
     cleaning.add_argument("--dir", default=str(RUNS_DIR))
     cleaning.set_defaults(run=_clean)
-    for name, summary in experiments.summaries().items():
-        commands.add_parser(name, help=summary.replace("%", "%%"))
-    return main
 
 
 def _common(each: argparse.ArgumentParser, *, rounds: int, seconds: float, minutes: float) -> None:
@@ -212,6 +248,9 @@ def main() -> int:
     arguments = parser().parse_args()
     try:
         return int(arguments.run(arguments))
+    except Refused as error:
+        print(f"bench: {error}", file=sys.stderr)
+        return 1
     except ValueError as error:
         print(f"bench: {error}", file=sys.stderr)
         return 2

@@ -69,6 +69,8 @@ def new_session(options: Options) -> Session:
     session = Session(datetime.now(UTC).isoformat(timespec="seconds"), command)
     session.is_tls = options.is_tls
     for program, needed_by in (("loadgen", (ETCD, ZETCD)), ("etcd", (ETCD,))):
+        if set(needed_by) <= set(session.absent):
+            continue
         try:
             build_program(program)
         except (BuildUnavailable, BuildFailed) as error:
@@ -169,7 +171,8 @@ def _run_group(
         for workload in group:
             if system in options.systems:
                 _load_keys(cluster, workload, loaded)
-                cluster.delay_syncs(workload.sync_delay_ms or 0)
+            cluster.delay_syncs(workload.sync_delay_ms or 0)
+            if system in options.systems:
                 measured = measure(cluster, workload, system, number, options)
                 session.measurements.append(measured)
                 options.say(_told(measured))
@@ -234,6 +237,8 @@ def run_driver(spec: Spec, workload: Workload, *, is_native: bool) -> Report:
 def _told(measured: Measurement) -> str:
     """Format the progress line for a measurement."""
     disturbed = ["DISTURBED"] if measured.disturbances else []
-    doubts = "; ".join((*disturbed, *filter(None, [measured.void]), *measured.doubts))
+    # The report lists the disturbances, which would not fit on this line.
+    others = (each for each in measured.doubts if each not in measured.disturbances)
+    doubts = "; ".join((*disturbed, *filter(None, [measured.void]), *others))
     rate = f"{measured.report.rate:>10,.0f}/s"
     return f"  {measured.round + 1} {measured.workload:<22}{measured.system:<14}{rate}  {doubts}"

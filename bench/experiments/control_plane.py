@@ -22,7 +22,7 @@ from rich.table import Table
 
 from bench import tls
 from bench.guard import Refused, interruptible, only_one
-from bench.report.manual import markdown
+from bench.report.manual import markdown, markdown_rows
 from bench.report.publishing import directory_of, save_blocks
 from bench.report.tables import NOTHING
 from bench.session import ETCD, ZETCD, Options, start_cluster
@@ -118,22 +118,20 @@ def _show(runs: list[Run], options: argparse.Namespace) -> None:
     Console(width=max(100, Console().width), markup=False).print(table)
     blocks = {
         "control-plane": markdown(columns, rows),
-        "headline/control-plane": result_in_words(runs, options.seconds),
+        "overview/control-plane": overview_row(runs),
     }
     program = "python -m bench control_plane"
     save_blocks(directory_of("control-plane"), program, blocks, is_tls=options.is_tls)
 
 
-def result_in_words(runs: list[Run], seconds: float) -> str:
-    """Say between which delays each system's limit lies, because only some delays are tried."""
-    sentences = []
-    for run in reversed([each for each in runs if each.results]):
-        passed = [f"stays up at {run.largest_delay:,} ms"] if run.largest_delay else []
-        failed = [] if run.is_up else [f"fails at {max(run.results):,} ms"]
-        untried = ", the longest delay tried" if run.is_up else ""
-        sentences.append(f"With {run.system}, Kubernetes {' and '.join(passed + failed)}{untried}.")
-    first = f"A control plane runs for {seconds:g} s at each of several disk delays."
-    return " ".join([first, *sentences]) if sentences else ""
+def overview_row(runs: list[Run]) -> str:
+    """Return the README's row, which is empty unless both systems were measured."""
+    passed = {run.system: run.largest_delay for run in runs if run.results}
+    if set(passed) != {ETCD, ZETCD}:
+        return ""
+    cells = (f"{passed[each]:,}" if passed[each] else "none" for each in (ETCD, ZETCD))
+    label = "Longest tested disk delay that Kubernetes survives, ms"
+    return markdown_rows([(label, "1 member, pod churn", *cells)])
 
 
 def arguments() -> argparse.Namespace:

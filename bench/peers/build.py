@@ -13,6 +13,7 @@ import argparse
 import fcntl
 import hashlib
 import os
+import re
 import shutil
 import subprocess
 import sys
@@ -38,6 +39,8 @@ _UNREACHABLE: Final = (
     "502 Bad Gateway",
     "503 Service Unavailable",
 )
+#: Fragments of the errors with which an older Go rejects a module.
+_TOO_OLD: Final = ("go.mod requires go", "invalid go version", "toolchain not available")
 
 
 class BuildUnavailable(Exception):
@@ -92,6 +95,27 @@ def go_version() -> str:
     return _run_go(["env", "GOVERSION", "GOOS", "GOARCH"], ROOT)
 
 
+def require_go(name: str) -> None:
+    """Check that Go accepts a program's module, without building it.
+
+    Raises:
+        BuildUnavailable: Go is missing or too old.
+        BuildFailed: Go rejects the module for another reason.
+    """
+    module = ROOT / PROGRAMS[name].module
+    needed = re.findall(r"^go (\S+)", (module / "go.mod").read_text(), re.MULTILINE)[0]
+    advice = f"install Go {needed} or newer from https://go.dev/dl"
+    if shutil.which("go") is None:
+        raise BuildUnavailable(f"go is not installed; {advice}")
+    # Go decides, because some versions download a newer toolchain by themselves.
+    try:
+        _run_go(["list", "-m"], module)
+    except BuildFailed as error:
+        if not any(words in str(error) for words in _TOO_OLD):
+            raise
+        raise BuildUnavailable(f"{go_version().split()[0]} is too old; {advice}") from error
+
+
 @cache
 def build_program(name: str) -> Path:
     """Return the path of the named program, building it first if necessary.
@@ -100,6 +124,7 @@ def build_program(name: str) -> Path:
         BuildUnavailable: the program cannot be built on this machine.
         BuildFailed: the program failed to compile.
     """
+    require_go(name)
     program = PROGRAMS[name]
     module = ROOT / program.module
     built = PROGRAMS_DIR / f"{name}-{_digest(module)}"
@@ -107,6 +132,7 @@ def build_program(name: str) -> Path:
         return built
     with locked(name):
         if not built.exists():
+            print(f"building {name} with Go, which can take minutes", file=sys.stderr)
             # Build under a temporary name, so that the final path never refers to an incomplete file.
             unfinished = built.with_name(f"{built.name}.{os.getpid()}")
             arguments = ["-trimpath", *program.flags, "-o", str(unfinished), program.package]
@@ -152,8 +178,6 @@ def _run_go(arguments: list[str], directory: Path) -> str:
     last = done.stderr[-3000:]
     if any(word in done.stderr for word in _UNREACHABLE):
         raise BuildUnavailable(f"Go cannot fetch modules: {last[-300:]}")
-    if "go.mod requires go" in done.stderr:
-        raise BuildUnavailable(last)
     raise BuildFailed(last)
 
 

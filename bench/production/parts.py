@@ -56,6 +56,7 @@ class Row(NamedTuple):
 Figures = dict[Row, float]
 
 BUSY_PUT: Final = Row(f"median put at {EVERYDAY_RATES[0]} per second while every core is busy, ms")
+PUTS: Final = {rate: Row(f"median put at {rate:,} per second, ms") for rate in EVERYDAY_RATES}
 MEMORY: Final = Row(f"memory with about {_SMALL_STORE_KEYS:,} small values, MB")
 SENT: Final = Row("puts sent", is_count=True)
 FAILED: Final = Row(f"puts that failed or took over {DEADLINE_SECONDS:g} s", is_count=True)
@@ -126,8 +127,7 @@ def _three(cluster: Cluster, plan: Plan) -> Figures:
     longer = replace(plan.options, seconds=2 * plan.options.seconds)
     cores = idle_cores(cluster, longer.seconds)
     figures = {Row("CPU of an idle member, % of a core"): 100 * cores / MEMBERS}
-    for rate in EVERYDAY_RATES:
-        row = Row(f"median put at {rate:,} per second, ms")
+    for rate, row in PUTS.items():
         figures[row] = _median_put(cluster, rate, plan.options)
     term = _term(cluster)
     figures |= _saturate(cluster, longer)

@@ -1,4 +1,4 @@
-"""Combines the rounds of the production benchmark into tables and into sentences for the README."""
+"""Combines the rounds of the production benchmark into tables and into rows for the README."""
 
 from __future__ import annotations
 
@@ -9,7 +9,7 @@ from statistics import median
 from bench.production import parts
 from bench.production.parts import Figures, Plan, Row
 from bench.report.curve import SYSTEMS
-from bench.report.manual import markdown
+from bench.report.manual import markdown, markdown_rows
 from bench.report.tables import number, ratio
 from bench.session import ETCD, ZETCD
 from bench.summary import Spread
@@ -54,27 +54,15 @@ def blocks_of(part: str, rounds: Rounds, plan: Plan) -> dict[str, str]:
     if not set(SYSTEMS) <= set(rounds[0]):
         return {}
     cells = {row: [_cell(rounds, row, each) for each in SYSTEMS] for row in rounds[0][ETCD]}
-    rows = ((row.label, *pair) for row, pair in cells.items())
+    # The manual takes the latency of puts on fast disks from the curve alone.
+    rows = ((row.label, *pair) for row, pair in cells.items() if row not in parts.PUTS.values())
     block = {"lists": "lists", "sudden": "sudden"}.get(part, f"production/{part}")
     return {
         block: markdown((_title(part, plan), *SYSTEMS), rows),
-        f"headline/{part}": "\n".join(_sentences(cells)),
+        f"overview/{part}": markdown_rows(_overview_rows(cells)),
     }
 
 
-def _sentences(cells: Mapping[Row, Sequence[str]]) -> Iterator[str]:
-    if parts.BUSY_PUT in cells:
-        theirs, ours = (
-            "fails" if c == "failed" else f"takes {c} ms" for c in cells[parts.BUSY_PUT]
-        )
-        theirs = theirs if ours == "fails" else theirs.removeprefix("takes ")
-        yield f"On a busy host, a single member's median put {ours} with zetcd and {theirs} with etcd."
+def _overview_rows(cells: Mapping[Row, Sequence[str]]) -> Iterator[tuple[str, ...]]:
     if parts.MEMORY in cells:
-        theirs, ours = cells[parts.MEMORY]
-        yield f"A small member uses {ours} MB of memory with zetcd and {theirs} MB with etcd."
-    if parts.FAILED in cells:
-        theirs, ours = map(" of ".join, zip(cells[parts.FAILED], cells[parts.SENT], strict=True))
-        yield (
-            f"When all disks suddenly take {parts.SUDDEN_DELAY_SECONDS} s per request, "
-            f"{ours} puts fail with zetcd and {theirs} with etcd."
-        )
+        yield ("Memory, MB", "1 member, small store", *cells[parts.MEMORY])

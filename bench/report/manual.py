@@ -5,7 +5,8 @@ from __future__ import annotations
 from collections.abc import Iterable, Iterator, Sequence
 
 from bench.report.curve import SYSTEMS, curve_tables
-from bench.report.sweep import case_in_words, latency_cell, result_in_words, setup_in_words
+from bench.report.fsync import fsync_table
+from bench.report.sweep import case_in_words, latency_cell, setup_in_words
 from bench.report.tables import NAMES, NOTHING, number
 from bench.results import Session, SweepPoint
 from bench.summary import lines_of
@@ -19,6 +20,8 @@ _SWEEP_COLUMNS = {
     "99th percentile": latency_cell("p99"),
     "Failed calls": lambda point: f"{sum(point.calls.failed):,}",
 }
+#: The sweep cases that the README shows, and the column that it shows for each.
+_OVERVIEW = {"leader:stall:60": "Failed calls", "all:100ms": "Median put", "healthy": "Median put"}
 _PROTOCOLS = ("etcd", "zetcd", "zetcd-native")
 
 
@@ -26,7 +29,12 @@ def markdown(columns: Row, rows: Iterable[Row], labels: int = 1) -> str:
     """Return a Markdown table with ``labels`` leading text columns, or an empty string if there are no rows."""
     body = list(rows)
     rules = ["---"] * labels + ["--:"] * (len(columns) - labels)
-    return "\n".join(f"| {' | '.join(row)} |" for row in (columns, rules, *body)) if body else ""
+    return markdown_rows([columns, rules, *body]) if body else ""
+
+
+def markdown_rows(rows: Iterable[Row]) -> str:
+    """Return the rows of a Markdown table without a header."""
+    return "\n".join(f"| {' | '.join(row)} |" for row in rows)
 
 
 def for_both(*headings: str) -> list[str]:
@@ -36,6 +44,9 @@ def for_both(*headings: str) -> list[str]:
 
 def blocks_of(session: Session) -> dict[str, str]:
     """Return the Markdown blocks that a session contributes to the documentation, keyed by marker name."""
+    if table := fsync_table(session):
+        text = f"{table.title}:\n\n{markdown(table.columns, table.rows)}"
+        return {"fsync": text} if set(SYSTEMS) <= set(table.columns) else {}
     if session.sweep:
         return _sweep_blocks(session)
     if session.curve:
@@ -45,11 +56,11 @@ def blocks_of(session: Session) -> dict[str, str]:
 
 
 def _sweep_blocks(session: Session) -> dict[str, str]:
-    columns = ("Disks", *for_both(*_SWEEP_COLUMNS))
+    columns = ("Disks", "Seconds", *for_both(*_SWEEP_COLUMNS))
     limited = [each for each in session.sweep if each.case.fault == "iops"]
     slow = [each for each in session.sweep if each.case.fault != "iops"]
     return {
-        "headline": result_in_words(session),
+        "overview": markdown_rows(_overview_rows(session)),
         "disk-setup": setup_in_words(session),
         "slow-disks": markdown(columns, _sweep_rows(slow)),
         "cloud-disks": markdown(columns, _sweep_rows(limited)),
@@ -62,7 +73,21 @@ def _sweep_rows(points: Sequence[SweepPoint]) -> Iterator[Row]:
         pair = [found.get((case, system)) for system in SYSTEMS]
         if all(pair):
             cells = (cell(point) for cell in _SWEEP_COLUMNS.values() for point in pair)
-            yield (case_in_words(case), *cells)
+            yield (case_in_words(case), f"{case.seconds:g}", *cells)
+
+
+def _overview_rows(session: Session) -> Iterator[Row]:
+    """Yield the README's rows. If a case ran several times, its longest run counts."""
+    points = sorted(session.sweep, key=lambda point: point.case.seconds)
+    found = {(str(each.case), each.system): each for each in points}
+    load = f"3 members, {session.sweep_setup.rate:,.0f} calls/s"
+    for name, column in _OVERVIEW.items():
+        pair = [found.get((name, system)) for system in SYSTEMS]
+        if all(pair):
+            case = pair[0].case
+            disks = case_in_words(case) if case.who else "healthy disks"
+            label = f"{column} with {disks}{'' if case.is_outage else ', ms'}"
+            yield (label, load, *map(_SWEEP_COLUMNS[column], pair))
 
 
 def _curve_blocks(session: Session) -> dict[str, str]:
@@ -72,10 +97,6 @@ def _curve_blocks(session: Session) -> dict[str, str]:
     return {
         "latency": markdown(latency, rows.get("latency", ()), len(labels)),
         "throughput": markdown((*labels, *SYSTEMS), rows.get("rates", ()), len(labels)),
-        "idle": "".join(
-            f"Three idle members use {theirs}% of a core with etcd, and {ours}% with zetcd."
-            for theirs, ours in rows.get("idle", ())
-        ),
     }
 
 

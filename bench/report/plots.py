@@ -13,6 +13,7 @@ from typing import TYPE_CHECKING
 
 from bench.curve import LIMIT_MS, SETUPS
 from bench.report.curve import KINDS, SYSTEMS, compare, curves_of, figure_at
+from bench.report.fsync import fsync_plot, rates_of, with_dark_theme
 from bench.report.sweep import DISKS, VARIANTS
 from bench.report.tables import NAMES
 from bench.results import CurvePoint, Session, SweepPoint
@@ -46,6 +47,14 @@ def write_plots(session: Session, directory: Path) -> dict[str, Path]:
         raise PlotsUnavailable(why) from None
     # Keep SVG text as text rather than paths, and make the output reproducible.
     mpl.rcParams.update({"svg.fonttype": "none", "svg.hashsalt": "zetcd", "font.size": 9})
+    if rates_of(session):
+        svg = _write(fsync_plot(session), directory / "fsync")
+        svg.write_text(with_dark_theme(svg.read_text()))
+        return {"Throughput against fsync latency": svg}
+    return _write_others(session, directory)
+
+
+def _write_others(session: Session, directory: Path) -> dict[str, Path]:
     drawn: dict[str, tuple[str, Figure]] = {}
     lines = [line for line in lines_of(session) if line.rate is not None]
     if lines:

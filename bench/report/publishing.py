@@ -2,7 +2,8 @@
 
 Each part of a run writes a summary that contains named Markdown blocks. In README.md and docs/performance.md, each
 block is inserted between the markers ``<!-- bench: NAME -->`` and ``<!-- bench: end -->``. Blocks named ``NAME/PART``
-follow the block ``NAME``, so that several parts can share one pair of markers.
+follow the block ``NAME``, so that several parts can share one pair of markers. The blocks ``overview`` are
+the rows of the README's table.
 """
 
 from __future__ import annotations
@@ -28,7 +29,7 @@ NOT_MEASURED = "The published run did not measure this."
 _PUBLISHED = "bench/results"
 _DOCUMENTS = ("README.md", "docs/performance.md")
 #: The plots used in the documentation, keyed by the part of the benchmark that produces them.
-_PLOTS = {"curve": ("curve.svg",), "sweep": ("slow-disk.svg", "stall.svg")}
+_PLOTS = {"fsync": ("fsync.svg",), "curve": ("curve.svg",), "sweep": ("slow-disk.svg", "stall.svg")}
 _BLOCK = re.compile(r"(<!-- bench: ([\w-]+) -->).*?(<!-- bench: end -->)", re.DOTALL)
 
 
@@ -42,6 +43,8 @@ class Summary(msgspec.Struct, frozen=True):
     blocks: dict[str, list[str]]
     #: Whether clients and peers used mutual TLS.
     is_tls: bool = False
+    #: The machine, as the README names it.
+    machine: str = ""
 
 
 def directory_of(part: str) -> Path:
@@ -53,7 +56,7 @@ def write_summary(session: Session, blocks: Mapping[str, str], directory: Path) 
     """Write the summary file for one part of a run."""
     lines = {name: text.splitlines() for name, text in blocks.items() if text}
     text = msgspec.json.encode(
-        Summary(_conditions(session), session.command, lines, session.is_tls)
+        Summary(_conditions(session), session.command, lines, session.is_tls, _machine(session))
     )
     directory.mkdir(parents=True, exist_ok=True)
     (directory / SUMMARY).write_bytes(msgspec.json.format(text, indent=1) + b"\n")
@@ -71,6 +74,11 @@ def save_blocks(directory: Path, program: str, blocks: Mapping[str, str], *, is_
     session = Session(datetime.now(UTC).isoformat(), command, machine_facts(ROOT), versions())
     session.is_tls = is_tls
     write_summary(session, blocks, directory)
+
+
+def _machine(session: Session) -> str:
+    processor = re.sub(r"\((R|TM)\)| Processor", "", session.machine.get("processor", "?"))
+    return f"{session.machine.get('cores', '?')} shared cores ({processor})"
 
 
 def _conditions(session: Session) -> str:
@@ -140,8 +148,18 @@ def documents(root: Path) -> dict[Path, str]:
     for name in sorted(each for each in blocks if "/" in each):
         marker = name.partition("/")[0]
         blocks[marker] = f"{blocks.get(marker, '')}\n\n{blocks[name]}".lstrip()
+    blocks["overview"] = _overview(parts, blocks.get("overview", ""))
     blocks["commands"] = _commands(parts)
     return {root / name: replaced((root / name).read_text(), blocks, name) for name in _DOCUMENTS}
+
+
+def _overview(parts: Iterable[Summary], rows: str) -> str:
+    """Join the rows of several parts under one header, which names their machines."""
+    machines = {p.machine for p in parts if any(name.startswith("overview") for name in p.blocks)}
+    header = (
+        f"| On {' or '.join(sorted(machines))} | Load | etcd | zetcd |\n| --- | --- | --: | --: |\n"
+    )
+    return header + rows.replace("\n\n", "\n") if rows else NOT_MEASURED
 
 
 def _commands(parts: Iterable[Summary]) -> str:

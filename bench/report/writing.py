@@ -10,12 +10,13 @@ from rich.console import Console
 from rich.table import Table as ConsoleTable
 
 from bench.report.curve import curve_tables
+from bench.report.fsync import fsync_table
 from bench.report.manual import blocks_of
 from bench.report.page import page_of
 from bench.report.plots import PlotsUnavailable, write_plots
 from bench.report.publishing import write_summary
 from bench.report.sweep import limit_tables, sweep_tables
-from bench.report.tables import Table, tables_of
+from bench.report.tables import NAMES, Table, tables_of
 from bench.results import Session, to_json
 
 _WIDTH_MAX = 100
@@ -23,6 +24,7 @@ _WIDTH_MAX = 100
 #: only in the report files.
 _SHOWN = {
     "workloads": ("workload", "system", "per s", "to etcd", "p50 ms", "p99 ms", "failed"),
+    "fsync": (),
     "instrument": (),
     "sweep": (),
     "failures": (),
@@ -45,6 +47,8 @@ def write_report(session: Session, directory: Path) -> None:
     write_summary(session, blocks_of(session), directory)
     tables = [*tables_of(session), *curve_tables(session.curve), *sweep_tables(session.sweep)]
     tables += limit_tables(session)
+    if fsync := fsync_table(session):
+        tables.insert(0, fsync)
     for table in tables:
         _write_csv(table, directory / f"{table.name}.csv")
     plots: dict[str, str] = {}
@@ -56,7 +60,9 @@ def write_report(session: Session, directory: Path) -> None:
         remark = str(error)
     (directory / "report.html").write_text(page_of(session, tables, plots))
     print(*filter(None, [remark, f"report: {directory / 'report.html'}"]), sep="\n")
-    print_tables(session, tables)
+    print_tables(session, [fsync] if fsync else tables)
+    if fsync and plots:
+        print(f"\nplot: {directory / 'fsync.svg'}")
 
 
 def _write_csv(table: Table, path: Path) -> None:
@@ -72,7 +78,10 @@ def print_tables(session: Session, tables: list[Table]) -> None:
     console = Console(width=width, highlight=False, markup=False, emoji=False)
     facts = [*session.machine.items(), *session.versions.items()]
     console.print("  ".join(f"{name}: {value}" for name, value in facts))
-    absent = [f"{system} was not measured: {why}" for system, why in session.absent.items()]
+    absent = [
+        f"{NAMES.get(system, system)} was not measured: {why}"
+        for system, why in session.absent.items()
+    ]
     for note in (*absent, *session.notes):
         console.print(f"NOTE {note}")
     for table in tables:

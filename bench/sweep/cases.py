@@ -18,8 +18,8 @@ _SYNCS_PER_PUT = 1.5
 MEMBERS_OF = {"leader": 1, "follower": 1, "two": 2, "all": 3, SINGLE: 1}
 GROUPS = {
     "delays": "healthy leader:10ms leader:100ms leader:1000ms all-slow",
-    "all-slow": "healthy all:10ms all:100ms all:1000ms all:10ms+neighbour all:100ms+neighbour "
-    "single:healthy single:10ms single:100ms single:1000ms single:10ms+neighbour single:100ms+neighbour "
+    "all-slow": "healthy all:10ms all:100ms all:1000ms all:10ms+neighbour all:100ms+neighbour single",
+    SINGLE: "single:healthy single:10ms single:100ms single:1000ms single:10ms+neighbour single:100ms+neighbour "
     "single:100ms+flush",
     "steady": "healthy all:10ms:100 all:100ms:100 single:healthy single:10ms:100 single:100ms:100",
     "slowest": "all:1000ms+restart:30 single:1000ms+restart:30",
@@ -28,6 +28,9 @@ GROUPS = {
     "long-stall": "follower:stall:600",
     "majority": "two:stall all:stall",
     "iops": "all:3000iops all:500iops all:100iops",
+    # The cases of performance.md. Those that the README shows last a minute.
+    "published": "healthy:60 leader:10ms leader:100ms leader:1000ms all:10ms all:100ms:60 all:1000ms "
+    "all:10ms+neighbour all:100ms+neighbour iops leader:stall:60 single",
     "targets": "one-disk long-stall leader:stall@zetcd-disk majority iops",
 }
 DEFAULT = ("delays", "iops", "leader:stall")

@@ -19,11 +19,12 @@ from bench import tls
 from bench.__main__ import parser
 from bench.curve import measure_point
 from bench.drivers import ask_members, run_go
+from bench.fsync import WORKLOADS
 from bench.guard import Directory, leftovers
 from bench.histogram import bucket_of
 from bench.peers.build import BuildUnavailable, build_program
-from bench.results import CurvePoint, from_json
-from bench.session import Options, start_cluster
+from bench.results import CurvePoint, Session, from_json
+from bench.session import NATIVE, Options, run_rounds, start_cluster
 from bench.systems import etcd_cluster
 from bench.systems.standby import Standby
 from tests.integration.cluster import wait_until
@@ -160,6 +161,15 @@ def test_a_member_that_is_not_there_has_an_error_instead_of_figures() -> None:
     assert view.member_id == ""
 
 
+def test_syncs_are_delayed_when_only_the_native_driver_runs(tmp_path: Path) -> None:
+    session, port = Session("", ""), free_base_port(_PORTS_OF_A_CLUSTER)
+    options = Options(1, 2.0, 0.0, base_port=port, runs_dir=tmp_path, systems=(NATIVE,))
+    run_rounds(session, [WORKLOADS[100]], options)
+    (measured,) = session.measurements
+    # The delay allows each of the 100 clients at most 20 puts, and one that ends after the run.
+    assert 0 < measured.report.operations <= 2100
+
+
 def test_ctrl_c_leaves_nothing_and_reports_what_there_is(tmp_path: Path) -> None:
     arguments = ("put-1", "--systems", "zetcd-native", "--rounds", "1", "--seconds", "60")
     with subprocess.Popen(
@@ -179,6 +189,8 @@ def test_ctrl_c_leaves_nothing_and_reports_what_there_is(tmp_path: Path) -> None
 
 def test_the_command_line_knows_its_parts() -> None:
     for part in (
+        ["fsync"],
+        ["check", "fsync"],
         ["curve"],
         ["short"],
         ["run", "put-1"],

@@ -6,7 +6,7 @@ import msgspec
 import pytest
 
 from bench import experiments
-from bench.experiments.control_plane import Run, result_in_words
+from bench.experiments.control_plane import Run, overview_row
 from bench.guard import ROOT
 from bench.production.parts import BUSY_PUT, FAILED, PARTS, SENT, Plan, milliseconds
 from bench.production.report import blocks_of, comparison
@@ -27,9 +27,9 @@ def test_ratios_are_formed_within_each_round():
     assert row[1:] == ("2.00", "3.00", "2.00x [1.00 to 3.00]")
 
 
-def test_a_failure_in_one_round_reaches_the_headline():
+def test_a_failure_in_one_round_reaches_the_manual():
     blocks = blocks_of("sudden", rounds_of(FAILED, (9, 0), (9, 2), (9, 0)), PLAN)
-    assert "2 of 30 puts fail with zetcd and 27 of 30 with etcd" in blocks["headline/sudden"]
+    assert f"| {FAILED.label} | 27 | 2 |" in blocks["sudden"]
 
 
 def test_a_failed_call_counts_as_the_slowest():
@@ -65,14 +65,7 @@ def test_a_wrong_argument_is_named(argument, error, capsys, monkeypatch):
     assert error in capsys.readouterr().err
 
 
-@pytest.mark.parametrize(
-    ("tried", "passed", "ending"),
-    [
-        ([100], 0, "Kubernetes fails at 100 ms."),
-        ([100, 500], 100, "Kubernetes stays up at 100 ms and fails at 500 ms."),
-        ([100, 500], 500, "Kubernetes stays up at 500 ms, the longest delay tried."),
-    ],
-)
-def test_the_control_planes_result_names_only_delays_that_were_tried(tried, passed, ending):
-    run = Run("etcd", None, None, dict.fromkeys(tried, ""), passed, is_up=passed == tried[-1])
-    assert result_in_words([run], 60).endswith(ending)
+def test_the_control_planes_row_needs_both_systems_and_names_etcd_first():
+    runs = [Run("zetcd", None, None, {1000: ""}, 1000), Run("etcd", None, None, {1000: ""}, 0)]
+    assert overview_row(runs).endswith("| none | 1,000 |")
+    assert overview_row(runs[:1]) == ""

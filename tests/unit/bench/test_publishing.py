@@ -16,7 +16,7 @@ from bench.report.publishing import (
     write_summary,
 )
 from bench.results import Session
-from bench.sweep.cases import Case
+from bench.sweep.cases import Case, cases_by_system
 from tests.unit.bench.samples import curve, session, sweep_point
 
 ROOT = Path(__file__).parents[3]
@@ -34,7 +34,7 @@ def cells(table: str) -> list[list[str]]:
 @pytest.fixture
 def root(tmp_path: Path) -> Path:
     (tmp_path / "docs").mkdir()
-    (tmp_path / "README.md").write_text(marked("headline"))
+    (tmp_path / "README.md").write_text(marked("overview"))
     (tmp_path / "docs/performance.md").write_text(marked("slow-disks") + marked("commands"))
     return tmp_path
 
@@ -62,24 +62,23 @@ def test_a_case_has_a_row_if_both_systems_ran_it() -> None:
     ]
     blocks = blocks_of(made)
     assert cells(blocks["slow-disks"])[2:] == [
-        ["2.00", "2.00", "-", "-", "failed", "2.00", "1", "0"]
+        ["4", "2.00", "2.00", "-", "-", "failed", "2.00", "1", "0"]
     ]
     assert [row[-2:] for row in cells(blocks["cloud-disks"])] == [["0", "1"]]
 
 
-def test_the_headline_has_the_leaders_slow_disk_and_its_stall() -> None:
-    _, slow, stalled = blocks_of(session())["headline"].splitlines()
-    assert ("100 ms" in slow, slow.count("2.00 ms")) == (True, 2)
-    assert "etcd has 1 failed" in stalled
-
-
-def test_the_headline_has_the_median_put_when_all_disks_are_slow() -> None:
+def test_the_published_sweep_measures_each_row_of_the_readme_for_a_minute() -> None:
     made = session()
-    made.sweep += [
-        sweep_point(each, Case("all", "ms", 100, 4), fails=False) for each in ("zetcd", "etcd")
+    made.sweep = [
+        sweep_point(system, case, fails=system == "etcd" and case.is_outage)
+        for system, cases in cases_by_system(["published"], ["zetcd", "etcd"], 6, 6).items()
+        for case in cases
+        if case.seconds == 60
     ]
-    last = blocks_of(made)["headline"].splitlines()[-1]
-    assert ("all disks" in last, last.count("2.00 ms"), last.count("takes")) == (True, 2, 1)
+    stalled, slow, healthy = blocks_of(made)["overview"].splitlines()
+    assert stalled.endswith("leader's disk | 3 members, 500 calls/s | 1 | 0 |")
+    assert slow.endswith("all disks, ms | 3 members, 500 calls/s | 2.00 | 2.00 |")
+    assert healthy.startswith("| Median put with healthy disks, ms |")
 
 
 def test_rates_are_medians_without_ranges_or_ratios() -> None:
@@ -112,12 +111,14 @@ def test_each_command_is_listed_once_under_its_own_use_of_tls(root: Path) -> Non
     assert "mutual TLS for clients and peers:\n\n* `new`\n\n" in text
 
 
-def test_other_parts_add_to_the_headline_without_their_paths(root: Path, monkeypatch) -> None:
+def test_other_parts_add_to_the_overview_without_their_paths(root: Path, monkeypatch) -> None:
     monkeypatch.setattr("sys.argv", ["bench", "--build", f"old={root}", "--program", str(root)])
-    save_blocks(root / "run/a", "bench", {"headline/a": "second"}, is_tls=True)
-    save_blocks(root / "run/b", "bench", {"headline": "first"}, is_tls=True)
+    save_blocks(root / "run/a", "bench", {"overview/a": "second"}, is_tls=True)
+    save_blocks(root / "run/b", "bench", {"overview": "first"}, is_tls=True)
     publish(root / "run", root)
-    assert (root / "README.md").read_text() == marked("headline", "first\n\nsecond")
+    text = (root / "README.md").read_text()
+    assert text.count("shared cores") == 1
+    assert "--: |\nfirst\nsecond\n" in text
     assert str(root) not in (root / "docs/performance.md").read_text()
 
 
@@ -136,5 +137,5 @@ def test_documents_and_plot_are_written(root: Path) -> None:
     kept = {each.name for each in (root / "bench/results/sweep").iterdir()}
     assert kept == {"summary.json", "sweep.csv"}
     assert (root / "docs/images/slow-disk.svg").read_text() == "<svg/>"
-    assert blocks["headline"] in (root / "README.md").read_text()
+    assert blocks["overview"] in (root / "README.md").read_text()
     assert blocks["slow-disks"] in (root / "docs/performance.md").read_text()

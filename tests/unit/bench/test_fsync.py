@@ -1,0 +1,72 @@
+"""Tests the report of the README's benchmark, and what its command does with the tools that it finds."""
+
+import pytest
+
+from bench.fsync import WORKLOADS, comparable
+from bench.guard import ROOT
+from bench.peers.build import BuildUnavailable, require_go
+from bench.report import write_report
+from bench.report.fsync import fsync_table
+from bench.report.manual import blocks_of
+from bench.results import Session
+from tests.bounded import run_bounded
+from tests.unit.bench.samples import measurement
+
+#: Answers as the Go of Debian 12 does.
+OLD_GO = """#!/bin/sh
+[ "$1" = env ] && echo go1.19.8 && exit
+echo "go.mod:3: invalid go version '1.26.0': must match format 1.23" >&2
+exit 1
+"""
+
+
+def session_of(rates):
+    runs = [
+        measurement(system, 0, rate, workload=workload.name, void="void" if delay == 1 else "")
+        for delay, workload in WORKLOADS.items()
+        for system, rate in rates.items()
+    ]
+    return Session("", "", measurements=runs)
+
+
+def test_the_table_has_each_delay_with_its_limit_and_no_invalid_result():
+    assert fsync_table(session_of({"zetcd": 500, "etcd": 200})).rows == (
+        ("0 ms", "200", "500", "-"),
+        ("1 ms", "-", "-", "100,000"),
+        ("10 ms", "200", "500", "10,000"),
+        ("100 ms", "200", "500", "1,000"),
+    )
+
+
+def test_the_native_protocol_is_labelled_and_neither_compared_nor_published():
+    assert comparable(("etcd", "zetcd", "zetcd-native")) == ("etcd", "zetcd")
+    alone = session_of({"zetcd-native": 500})
+    assert fsync_table(alone).columns[1:] == ("zetcd (native protocol)", "limit")
+    assert blocks_of(alone) == {}
+
+
+def test_the_report_ends_with_one_table_and_one_plot(tmp_path, capsys):
+    pytest.importorskip("matplotlib", reason="in the dependency group bench")
+    write_report(session_of({"zetcd": 500, "etcd": 200}), tmp_path)
+    (plot,) = tmp_path.glob("*.svg")
+    assert "prefers-color-scheme" in plot.read_text()
+    _, table, last = capsys.readouterr().out.rsplit("\n\n", 2)
+    assert (table.startswith("Puts per second"), last) == (True, f"plot: {plot}\n")
+
+
+def test_a_missing_or_old_go_is_named_with_the_version_to_install(tmp_path, monkeypatch):
+    monkeypatch.setenv("PATH", str(tmp_path))
+    with pytest.raises(BuildUnavailable, match=r"not installed; install Go 1\.\d+"):
+        require_go("loadgen")
+    (tmp_path / "go").touch(0o700)
+    (tmp_path / "go").write_text(OLD_GO)
+    with pytest.raises(BuildUnavailable, match=r"go1\.19\.8 is too old; install Go 1\.\d+"):
+        require_go("loadgen")
+
+
+def test_make_checks_the_tools_first_and_can_leave_the_compiled_build_alone():
+    command = ["make", "--dry-run", "bench-sweep", "SWEEP=fsync", "ZETCD_COMPILE=0"]
+    code, said = run_bounded(command, ROOT, 60, {"MAKEFLAGS": ""})
+    assert code == 0, said
+    assert said.index("bench check fsync") < said.index("bench fsync")
+    assert "build/release" not in said
