@@ -21,6 +21,14 @@ _SECTION: Final = re.compile(r"^#### (\w+)\n.*?(?=^#{2,4} |\Z)", re.MULTILINE | 
 _REFERENCE: Final = re.compile(
     r"(?<=[ (])\d+\.\d+\b(?!\.\d)|(?<=see )\d+|error catalogue|Retry class"
 )
+#: The first field of every response, which the page's introduction describes once.
+_HEADER_ROW: Final = (
+    1,
+    "`header`",
+    "[ResponseHeader](#responseheader)",
+    "required",
+    "The response header.",
+)
 
 Rows = Iterable[tuple[object, ...]]
 
@@ -109,9 +117,12 @@ def _section(name: str) -> str:
     if name in _MESSAGES:
         described = _MESSAGES[name]
         lead = f"Tag {described['tag']}. " if described["tag"] else "Untagged. "
-        table = _table("# | field | type | default | meaning", _fields(described))
-        if not described["fields"]:
-            table = "This message has no fields."
+        fields = [row for row in _fields(described) if row != _HEADER_ROW]
+        table = _table("# | field | type | default | meaning", fields)
+        if not fields:
+            table = (
+                "It has only the header." if described["fields"] else "This message has no fields."
+            )
     else:
         described, lead = SCHEMA["enums"][name], ""
         meanings = described.get("meanings", {})

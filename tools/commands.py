@@ -57,13 +57,18 @@ def zetcdctl_text() -> str:
     return f"{page}\n## Global options\n\n{shared}\n"
 
 
-def _page(head: str, found: list[click.Context], common: list[Option]) -> str:
-    overview = ["| Command | Description |", "| --- | --- |"]
+def _index(found: list[click.Context]) -> str:
+    """Return a list with one line of links for each group of commands."""
+    groups: dict[str, list[str]] = {}
     for each in found:
-        path, summary = each.command_path, _help(each.command).partition("\n\n")[0]
-        overview.append(f"| [`{path}`](#{path.replace(' ', '-')}) | {_cell(summary)} |")
+        group, _, name = each.command_path.rpartition(" ")
+        groups.setdefault(group, []).append(f"[`{name}`](#{each.command_path.replace(' ', '-')})")
+    return "\n".join(f"* `{group}`: {', '.join(links)}" for group, links in sorted(groups.items()))
+
+
+def _page(head: str, found: list[click.Context], common: list[Option]) -> str:
     chapters = (_chapter(each, common) for each in found)
-    return "\n\n".join([head.rstrip(), "\n".join(overview), *chapters]) + "\n"
+    return "\n\n".join([head.rstrip(), _index(found), *chapters]) + "\n"
 
 
 def _contexts(
