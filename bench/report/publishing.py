@@ -77,7 +77,7 @@ def save_blocks(directory: Path, program: str, blocks: Mapping[str, str], *, is_
 
 
 def _machine(session: Session) -> str:
-    processor = re.sub(r"\((R|TM)\)| Processor", "", session.machine.get("processor", "?"))
+    processor = re.sub(r"\((R|TM)\)| Processor| @.*", "", session.machine.get("processor", "?"))
     return f"{session.machine.get('cores', '?')} shared cores ({processor})"
 
 
