@@ -99,7 +99,7 @@ CGROUP_V1_SUITES := layouts test-compose test-vm test-kubernetes
 # Unlike SEED, which replays one seed, FIRST_SEED moves a suite's whole range of seeds.
 FIRST_SEED ?=
 first_seed = $(or $(SEED),$(FIRST_SEED))
-seeds = --seed $(or $(first_seed),1) --count $(or $(COUNT),$(if $(SEED),1,$(1)))
+seeds = --seed $(or $(first_seed),$(2),1) --count $(or $(COUNT),$(if $(SEED),1,$(1)))
 CODE   := hatch_build.py zetcd tests tools protocol clients examples $(if $(wildcard bench/*.py),bench)
 
 .PHONY: help
@@ -337,7 +337,7 @@ fresh: ## run the README's commands on clean Debian systems, as root (DEBIAN=tri
 
 .PHONY: sim
 sim: $(VENV)/.dev-stamp ## run simulated clusters (SEED=n replays one, COUNT=n runs n seeds, MILD=1, UPGRADE=1, MEETING=1, REPAIR=1, STALL=1)
-	@exec $(BIN)/python -m tests.simulation $(call seeds,100) $(if $(MILD),--mild) \
+	@exec $(BIN)/python -m tests.simulation $(call seeds,100,2001) $(if $(MILD),--mild) \
 	  $(if $(UPGRADE),--upgrade) $(if $(MEETING),--meeting) $(if $(REPAIR),--repair) $(if $(STALL),--stall) $(if $(STORY),--story $(STORY))
 
 .PHONY: sim-operator
