@@ -23,6 +23,8 @@ _SLOW_SECONDS: Final = 0.02
 #: The delay as a fraction of a sync. It makes the puts of independent clients slower by a third of this fraction.
 _SHARE: Final = 0.15
 _DELAY_SECONDS_MAX: Final = 0.05
+#: A larger batch counts as full. Its sync is probably limited by bandwidth, which an idle disk would waste.
+_FULL_BYTES: Final = 256 * 1024
 
 
 class CommitDelay:
@@ -36,7 +38,7 @@ class CommitDelay:
         self._syncs_since_overlap = SYNCS_COUNT
 
     def record_sync(self, batch: Iterable[StorageAppend], seconds: float, now: float) -> None:
-        """Record that the sync of ``batch`` took ``seconds`` and has just ended."""
+        """Record that writing and syncing ``batch`` took ``seconds`` and has just ended."""
         self._seconds.append(seconds)
         self._syncs_since_overlap += 1
         for append in batch:
@@ -45,9 +47,9 @@ class CommitDelay:
             # A lone writer's entry directly follows the commit index, even on a member whose disk lags behind.
             if append.entries and append.entries[-1].index > self._commit + 1:
                 self._syncs_since_overlap = 0
-        shortest = min(self._seconds)
-        is_useful = shortest >= _SLOW_SECONDS and self._syncs_since_overlap < SYNCS_COUNT
-        self.until = now + min(_SHARE * shortest, _DELAY_SECONDS_MAX) if is_useful else 0.0
+        is_useful = min(self._seconds) >= _SLOW_SECONDS and self._syncs_since_overlap < SYNCS_COUNT
+        # A member whose sync took twice as long also waits twice as long, which keeps it in step with the others.
+        self.until = now + min(_SHARE * seconds, _DELAY_SECONDS_MAX) if is_useful else 0.0
 
 
 def can_wait(pending: Iterable[StorageAppend | LogRead], synced: HardState, bytes_max: int) -> bool:
@@ -60,4 +62,4 @@ def can_wait(pending: Iterable[StorageAppend | LogRead], synced: HardState, byte
         if state is not None and (state.term != synced.term or state.vote != synced.vote):
             return False
         size += entries_bytes(request.entries)
-    return 0 < size < bytes_max
+    return 0 < size < min(bytes_max, _FULL_BYTES)

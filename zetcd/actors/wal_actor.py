@@ -371,7 +371,7 @@ class WalActor(Actor):
             self._storage.sync()
             ended = self.clock.now()
             fsync_us = int((ended - started) * 1_000_000)
-            self._delay.record_sync(group, ended - started, ended)
+            self._delay.record_sync(group, ended - began, ended)
             self._storage.record_duration(started - began + fsync_us / 1_000_000 - delay_seconds)
             if fsync_us > _SLOW_SYNC_SECONDS * 1_000_000:
                 structlog.get_logger().warning(

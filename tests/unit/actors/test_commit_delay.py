@@ -28,14 +28,14 @@ def delay_after(syncs):
     ("durations", "expected"),
     [
         ([0.1] * 4, 0.015),
-        ([0.1, 0.1, 0.1, 5], 0.015),
+        ([0.1, 0.1, 0.1, 0.2], 0.03),
         ([5] * 4, 0.05),
         ([0.1] * 3, 0),
         ([0.01] * 4, 0),
         ([0.1] * 4 + [0.001], 0),
     ],
 )
-def test_the_delay_is_a_share_of_the_shortest_recent_sync(durations, expected):
+def test_the_delay_is_a_share_of_the_last_of_several_slow_syncs(durations, expected):
     assert delay_after((CONCURRENT, each) for each in durations) == pytest.approx(expected)
 
 
