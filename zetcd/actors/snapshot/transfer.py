@@ -64,7 +64,8 @@ def sending_options(config: Config) -> SendingOptions:
         chunk_bytes=min(snapshot.chunk_bytes, max(1, rate // _CHUNKS_PER_SECOND_MIN)),
         receivers_max=snapshot.receivers_max,
         requests_max=_REQUESTS_MAX,
-        idle_seconds=PeerTimeouts.of(config).stall,
+        # A receiver is silent while it waits for its disk.
+        idle_seconds=PeerTimeouts.of(config).backlog,
     )
 
 
@@ -352,9 +353,9 @@ class SnapshotTransfer:
             info.digest,
             body,
         )
-        if self._listener.send(due.receiver, chunk):
+        if is_sent := self._listener.send(due.receiver, chunk):
             self._sent_bytes += len(body)
-        else:
+        if not is_sent or request.offset + len(body) >= chunk.length_total:
             self._sender.forget(due.receiver)
             self._close_file(due.receiver)
 

@@ -149,6 +149,19 @@ def test_a_snapshot_is_fetched(bench: Bench) -> None:
     bench.assert_whole()
 
 
+def test_the_sender_keeps_its_file_while_the_receiver_waits_for_a_slow_disk(bench: Bench) -> None:
+    leader, name = bench.leader, bench.checkpoint.name
+    for offset, length, receivers in ((0, 10, "1"), (10, 1 << 20, "0")):
+        request = SnapshotRequest(leader.files.cluster_id, 2, name.index, name.term, offset, length)
+        bench.wire.requests.append(IncomingRequest(b"slow", request))
+        for _ in range(2):
+            bench.clock.seconds += 20
+            leader.transfer.advance(bench.clock.now())
+        assert bench.wire.answers.pop().offset == offset
+        assert dict(leader.transfer.facts())["snapshots_receivers"] == receivers
+        leader.files.prune(CheckpointName(30, name.term))
+
+
 def test_what_is_here_already_is_not_fetched(bench: Bench) -> None:
     bench.follower.make(20)
     assert bench.run() == SnapshotFetched(bench.offer)
