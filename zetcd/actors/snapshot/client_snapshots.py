@@ -90,10 +90,10 @@ class _Backup:
         return 0 if self.stored is None else self.stored.memory_bytes
 
     def is_late(self, now: float) -> bool:
-        """Return whether the file is behind the schedule that the client's timeout sets."""
+        """Return whether the file is behind the schedule that the client's timeout sets, until that timeout expires."""
         done, total = self.history.progress if self.history else (int(self.file is not None), 1)
         share = _START_SHARE + _WRITE_SHARE * done / max(1, total)
-        return now > self.requested_at + share * self.timeout_seconds
+        return share < (now - self.requested_at) / self.timeout_seconds < 1
 
 
 def _index_of(source: CheckpointSource) -> Index:

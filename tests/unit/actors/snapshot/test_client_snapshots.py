@@ -297,7 +297,7 @@ def test_the_memory_of_snapshots_counts_as_free_for_the_store(member: Member) ->
     assert not member.is_in_memory_after(1)
 
 
-@pytest.mark.parametrize(("timeout", "waits"), [(0, True), (3600, True), (5, False)])
+@pytest.mark.parametrize(("timeout", "waits"), [(0, True), (3600, True), (5, False), (0.5, True)])
 def test_a_file_waits_for_the_disk_unless_its_client_would_time_out(tmp_path, timeout, waits):
     disk, clock = MemoryFileSystem(), ManualClock()
     stage = Stage(tmp_path, clock=clock, disk=disk)
