@@ -12,7 +12,6 @@ from collections.abc import Iterable
 from typing import Final
 
 from zetcd.common.scalars import Index
-from zetcd.core.raft.log_tail import entries_bytes
 from zetcd.messages.raft import HardState
 from zetcd.messages.storage import LogRead, StorageAppend
 
@@ -20,46 +19,59 @@ from zetcd.messages.storage import LogRead, StorageAppend
 SYNCS_COUNT: Final = 4
 #: After a faster sync, the delay would be too short for a client to receive its answer and write again.
 _SLOW_SECONDS: Final = 0.02
-#: The delay as a fraction of a sync. It makes the puts of independent clients slower by a third of this fraction.
-_SHARE: Final = 0.15
+#: The longest delay, as a fraction of a sync.
+_SHARE: Final = 0.2
 _DELAY_SECONDS_MAX: Final = 0.05
+#: The clients are back once they have written this much of what was answered. The sizes of their writes vary a little.
+_RETURNED_SHARE: Final = 0.95
 #: A larger batch counts as full. Its sync is probably limited by bandwidth, which an idle disk would waste.
 _FULL_BYTES: Final = 256 * 1024
 
 
 class CommitDelay:
-    """Delays a sync if all recent syncs were slow, and several writes were in flight during one of them."""
+    """Delays a sync until the clients are back, if all recent syncs were slow and writes overlapped in one of them."""
 
-    def __init__(self) -> None:
-        #: The time before which the next sync should not start.
+    def __init__(self, batch_bytes_max: int) -> None:
+        #: The time at which the delay ends even if the clients are not back.
         self.until = 0.0
+        self._full_bytes = min(batch_bytes_max, _FULL_BYTES)
         self._seconds = deque([0.0], maxlen=SYNCS_COUNT)
-        self._commit: Index = 0
         self._syncs_since_overlap = SYNCS_COUNT
+        self._state = HardState(0, 0, 0)
+        #: The last index and the size of the most recent batch.
+        self._synced_index: Index = 0
+        self._synced_bytes = 0
 
     def record_sync(self, batch: Iterable[StorageAppend], seconds: float, now: float) -> None:
         """Record that writing and syncing ``batch`` took ``seconds`` and has just ended."""
         self._seconds.append(seconds)
         self._syncs_since_overlap += 1
+        self._synced_bytes = 0
         for append in batch:
-            if append.hard_state is not None:
-                self._commit = append.hard_state.commit
-            # A lone writer's entry directly follows the commit index, even on a member whose disk lags behind.
-            if append.entries and append.entries[-1].index > self._commit + 1:
-                self._syncs_since_overlap = 0
+            self._state = append.hard_state or self._state
+            for entry in append.entries:
+                self._synced_index = entry.index
+                self._synced_bytes += len(entry.data)
+                # A lone writer's entry directly follows the commit index, even on a member whose disk lags behind.
+                if entry.index > self._state.commit + 1:
+                    self._syncs_since_overlap = 0
         is_useful = min(self._seconds) >= _SLOW_SECONDS and self._syncs_since_overlap < SYNCS_COUNT
-        # A member whose sync took twice as long also waits twice as long, which keeps it in step with the others.
         self.until = now + min(_SHARE * seconds, _DELAY_SECONDS_MAX) if is_useful else 0.0
 
+    def can_wait(self, pending: Iterable[StorageAppend | LogRead]) -> bool:
+        """Return whether the clients are still missing, and there is no full batch, read, term, vote or snapshot.
 
-def can_wait(pending: Iterable[StorageAppend | LogRead], synced: HardState, bytes_max: int) -> bool:
-    """Return whether the requests hold less than a full batch of entries, and no read, term, vote or snapshot."""
-    size = 0
-    for request in pending:
-        if isinstance(request, LogRead) or request.snapshot is not None:
+        All members see the clients return at the same moment, which keeps their syncs in step.
+        """
+        state, total, returned = self._state, 0, 0
+        for request in pending:
+            if isinstance(request, LogRead) or request.snapshot is not None:
+                return False
+            state = request.hard_state or state
+            size = sum([len(entry.data) for entry in request.entries])
+            total += size
+            if state.commit >= self._synced_index:
+                returned += size
+        if state.term != self._state.term or state.vote != self._state.vote:
             return False
-        state = request.hard_state
-        if state is not None and (state.term != synced.term or state.vote != synced.vote):
-            return False
-        size += entries_bytes(request.entries)
-    return 0 < size < min(bytes_max, _FULL_BYTES)
+        return 0 < total < self._full_bytes and returned < _RETURNED_SHARE * self._synced_bytes

@@ -20,7 +20,7 @@ from typing import Final
 import structlog
 
 from zetcd.actors.actor import RAFT, SNAPSHOT, SUPERVISOR, Actor
-from zetcd.actors.commit_delay import CommitDelay, can_wait
+from zetcd.actors.commit_delay import CommitDelay
 from zetcd.actors.disk_pressure import DiskPressure
 from zetcd.actors.downgrade import LogFormat
 from zetcd.actors.log_release import DEFAULT_RELEASE, LogReleaser, ReleaseOptions
@@ -237,7 +237,7 @@ class WalActor(Actor):
         #: The requests that have not been handled yet, in order of arrival.
         self._pending: deque[StorageAppend | LogRead] = deque()
         self._pressure = DiskPressure()
-        self._delay = CommitDelay()
+        self._delay = CommitDelay(config.batch_bytes_max)
         self._fsync_us_last = 0
         self._fsync_us: deque[int] = deque(maxlen=_SAMPLES_MAX)
         self._batch_entries: deque[int] = deque(maxlen=_SAMPLES_MAX)
@@ -332,9 +332,7 @@ class WalActor(Actor):
     def _is_delaying(self, now: float) -> bool:
         """Return whether the next batch is waiting for the clients that the previous one answered."""
         return (
-            now < self._delay.until
-            and not self.is_draining
-            and can_wait(self._pending, self._storage.hard_state, self._config.batch_bytes_max)
+            now < self._delay.until and not self.is_draining and self._delay.can_wait(self._pending)
         )
 
     def _take_group(self) -> tuple[list[StorageAppend], list[LogRead]]:

@@ -178,7 +178,7 @@ class GatewayConfig:
     #: its own.
     batch_bytes_max: int = setting(1 * MIB, "bytes", low=4 * KIB, high=16 * MIB, shared=True)
     #: Maximum number of in-flight proposals. When this limit is reached, new requests are queued and combined into
-    #: larger batches. While rounds are slow, a few more small proposals are spread over each round, unless this is 1.
+    #: larger batches. While rounds are slow, further small proposals are spread over each round, unless this is 1.
     batches_inflight_max: int = setting(4, "proposals", low=1, high=1024, shared=True)
     #: Maximum number of concurrent connections, counted separately for gRPC and HTTP. Each connection uses 4 to 10 kB
     #: of memory, not including its socket.

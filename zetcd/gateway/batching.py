@@ -57,8 +57,11 @@ _THROTTLE_SECONDS: Final = 1.0
 RETRY_SECONDS: Final = 0.05
 #: A round that takes this long is slow, which usually means that it waits for a disk.
 _SLOW_ROUND_SECONDS: Final = 0.012
-#: During slow rounds, this many proposals per round may exceed ``batches_inflight_max``.
-_SPREAD_PER_ROUND: Final = 8
+#: During slow rounds, this many proposals per round may exceed ``batches_inflight_max``. The gap between them must be
+#: well below the wal actor's commit delay.
+_SPREAD_PER_ROUND: Final = 32
+#: The shortest gap between those proposals.
+_SPREAD_SECONDS_MIN: Final = 0.0015
 _SPREAD_BATCHES_MAX: Final = 3 * _SPREAD_PER_ROUND
 #: The maximum number of callers that a batch can record. This also limits the batch size when authentication is
 #: enabled.
@@ -276,7 +279,7 @@ class ProposalQueue:
         has_stopped = self._waiting[0][0].started > held[0].proposed_at + 3 * seconds
         if has_stopped or sum([each.size_bytes for each in held]) >= limit * self._batch_bytes_max:
             return float("inf")
-        return held[-1].proposed_at + seconds / _SPREAD_PER_ROUND
+        return held[-1].proposed_at + max(seconds / _SPREAD_PER_ROUND, _SPREAD_SECONDS_MIN)
 
     def _take_batch(self) -> tuple[list[Pending], bool]:
         """Dequeue a batch of requests, skipping canceled ones. A physical compaction gets its own batch.

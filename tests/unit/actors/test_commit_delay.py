@@ -18,7 +18,7 @@ LONE_AND_LAGGING = [append(6, 5), append(7, 6)]
 
 
 def delay_after(syncs):
-    delay = CommitDelay()
+    delay = CommitDelay(4096)
     for batch, seconds in syncs:
         delay.record_sync(batch, seconds, 0.0)
     return delay.until
@@ -27,8 +27,8 @@ def delay_after(syncs):
 @pytest.mark.parametrize(
     ("durations", "expected"),
     [
-        ([0.1] * 4, 0.015),
-        ([0.1, 0.1, 0.1, 0.2], 0.03),
+        ([0.1] * 4, 0.02),
+        ([0.1, 0.1, 0.1, 0.2], 0.04),
         ([5] * 4, 0.05),
         ([0.1] * 3, 0),
         ([0.01] * 4, 0),
@@ -48,3 +48,11 @@ def test_the_delay_outlasts_a_batch_of_one_entry_and_ends_when_the_other_writers
     busy = [(CONCURRENT, 0.1)] * SYNCS_COUNT
     assert delay_after([*busy, (LONE, 0.1)]) > 0
     assert delay_after(busy + [(LONE, 0.1)] * SYNCS_COUNT) == 0
+
+
+def test_the_delay_ends_once_the_answered_clients_have_written_again():
+    delay = CommitDelay(4096)
+    delay.record_sync(CONCURRENT, 0.1, 0.0)
+    others = [append(8, 5), append(9, 5)]
+    assert delay.can_wait([*others, append(10, 7)])
+    assert not delay.can_wait([*others, append(10, 7), append(11, 7)])

@@ -8,7 +8,7 @@ from zetcd.messages.kv import PutRequest
 
 @pytest.mark.parametrize(
     ("round_seconds", "gap_seconds", "proposed"),
-    [(0.002, 0.02, 4), (0.1, 0.02, 10), (0.1, 0.001, 4), (0.1, 0.2, 4)],
+    [(0.002, 0.02, 4), (0.1, 0.004, 10), (0.1, 0.0002, 4), (0.1, 0.2, 4)],
     ids=["fast rounds", "slow rounds", "a burst", "a stall"],
 )
 def test_only_slow_rounds_that_continue_get_more_proposals(round_seconds, gap_seconds, proposed):
