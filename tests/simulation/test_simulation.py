@@ -202,6 +202,7 @@ def digest_in_new_process(seed: int, hash_seed: str) -> str:
     return done.stdout.split()[1]
 
 
+@pytest.mark.timeout(600)
 def test_the_same_seed_gives_the_same_run_whatever_the_hash_seed() -> None:
     """These seeds run the log's background tasks, whose order must be reproducible too."""
     number = FIRST_BACKGROUND_SEED + 1
