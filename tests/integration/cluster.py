@@ -254,14 +254,23 @@ initial-cluster = "{initial_cluster}"
         assert code is None, f"{self.name} ended with {code}:\n{self.log_tail()}"
 
     def is_serving(self) -> bool:
-        """Return whether the node can serve a linearizable read."""
+        """Return whether the node can serve a linearizable read, and its other gateways have bound their ports."""
         self.assert_running()
         try:
             with Client(self.endpoint, timeout=2.0) as client:
                 client.get(b"health")
         except ZetcdError:
             return False
-        return True
+        return not self._has_starting_gateway()
+
+    def _has_starting_gateway(self) -> bool:
+        # A test may have broken the configuration file or stopped the supervisor.
+        with contextlib.suppress(ZetcdError, OSError):
+            if self._is_active() and (status := query_status(self.config).status):
+                return any(
+                    "gateway" in each.actor and each.state == "starting" for each in status.actors
+                )
+        return False
 
     def leadership(self) -> tuple[int, int, int] | None:
         """Return (member id, leader id, term), or None if the node does not respond."""
