@@ -49,7 +49,7 @@ class CommitDelay:
         self._synced_bytes = 0
         for append in batch:
             self._state = append.hard_state or self._state
-            for entry in append.entries:
+            for entry in append.entries if seconds >= _SLOW_SECONDS else ():
                 self._synced_index = entry.index
                 self._synced_bytes += len(entry.data)
                 # A lone writer's entry directly follows the commit index, even on a member whose disk lags behind.
