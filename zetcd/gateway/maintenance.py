@@ -27,6 +27,7 @@ from zetcd.errors import (
 from zetcd.gateway.options import GatewayOptions
 from zetcd.gateway.pending import Pending, Replies
 from zetcd.gateway.read_server import ReadServer
+from zetcd.gateway.transport.grpc.head import Head, parse_timeout
 from zetcd.health import assess
 from zetcd.messages.cluster import (
     DefragmentResponse,
@@ -69,6 +70,19 @@ def _throttle_seconds(pending: Pending) -> float:
     """
     deadline = pending.client_deadline or pending.started + _USUAL_TIMEOUT_SECONDS
     return min(_THROTTLE_SECONDS_MAX, _THROTTLE_SHARE * (deadline - pending.started))
+
+
+def _part_timeout_seconds(pending: Pending) -> float:
+    """Return how long the client waits for a part of a snapshot, or 0 if it did not say."""
+    if pending.client_deadline:
+        return pending.client_deadline - pending.started
+    head = pending.credentials
+    if not isinstance(head, Head):
+        return 0.0
+    if text := head.get("zetcd-part-timeout"):
+        return parse_timeout(text.encode()) or 0.0
+    # Before 0.8.0, zetcd's client enforced its timeout without sending it.
+    return _USUAL_TIMEOUT_SECONDS if (head.get("user-agent") or "").startswith("zetcd") else 0.0
 
 
 class Maintenance:
@@ -236,7 +250,7 @@ class Maintenance:
             rest_seconds,
             needed_index,
             unconfirmed_index,
-            (pending.client_deadline or pending.started) - pending.started,
+            _part_timeout_seconds(pending),
         )
 
     def snapshot_part(self, part: SnapshotPart, term: Term) -> None:

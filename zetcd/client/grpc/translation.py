@@ -307,7 +307,7 @@ class GrpcAdapter:
             return
         self._first_unread_id = header.request_id + 1
         if isinstance(request, SnapshotReadRequest):
-            self._read_snapshot(header.request_id, request)
+            self._read_snapshot(header, request)
             return
         method = METHODS.get(type(request))
         if method is None:
@@ -527,11 +527,13 @@ class GrpcAdapter:
 
     # --- snapshots --------------------------------------------------------------------------------------
 
-    def _read_snapshot(self, request_id: int, request: SnapshotReadRequest) -> None:
+    def _read_snapshot(self, header: FrameHeader, request: SnapshotReadRequest) -> None:
         """Respond to a snapshot read request as soon as the next chunk is available."""
-        stream_id = request.id
+        request_id, stream_id = header.request_id, request.id
         if not stream_id:
-            stream_id = self._connection.call(SNAPSHOT, b"", self._metadata)
+            # A grpc-timeout would limit the whole download.
+            metadata = {**self._metadata, "zetcd-part-timeout": _timeout(header.deadline_ms)}
+            stream_id = self._connection.call(SNAPSHOT, b"", metadata)
             self._calls[stream_id] = self._snapshots[stream_id] = _Snapshot()
         snapshot = self._snapshots.get(stream_id)
         if snapshot is None:

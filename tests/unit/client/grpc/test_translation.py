@@ -8,6 +8,7 @@ from typing import TypeVar, cast
 import pytest
 
 from tests.unit.client.grpc.server import Pair
+from tests.unit.gateway.stage import Stage
 from zetcd.client.grpc.connection import Connection
 from zetcd.client.grpc.translation import (
     AUTHENTICATE,
@@ -21,8 +22,10 @@ from zetcd.client.snapshot import download_steps
 from zetcd.errors import Code, InvalidAuthToken, LeaseNotFound, NotCapable, RetryClass
 from zetcd.gateway.etcd.methods import etcd_methods
 from zetcd.gateway.etcd.proto import rpc_pb2 as pb
+from zetcd.gateway.pending import Pending
 from zetcd.gateway.transport.grpc import GrpcStatus
 from zetcd.gateway.transport.grpc.events import Call, Closed, Opened, StreamMessage
+from zetcd.gateway.transport.grpc.head import Head
 from zetcd.messages.auth import AuthenticateRequest, AuthenticateResponse
 from zetcd.messages.base import Message
 from zetcd.messages.client import (
@@ -297,6 +300,22 @@ def test_a_snapshot_is_read_part_by_part() -> None:
             version = end.value
     assert version == "3.6.0"
     assert b"".join(written) == content + hashlib.sha256(content).digest()
+
+
+def test_the_member_learns_the_timeout_of_a_snapshot_but_does_not_enforce_it() -> None:
+    member, request = greeted(), SnapshotReadRequest()
+    member.say(FrameType.REQ, 9, request)
+    assert member.call().deadline is None
+    head, maintenance = member.call().head, Stage().gateway.service._queues.maintenance
+
+    def timeout_with(*metadata):
+        pending = Pending(None, 9, request, started=0.0, deadline=7.0)
+        pending.credentials = Head(head.method, metadata, "")
+        return maintenance.read_snapshot(pending, 0).timeout_seconds
+
+    assert timeout_with(*head.metadata) == 1.0
+    assert timeout_with(("user-agent", "zetcdctl/0.7.0")) == 5.0
+    assert timeout_with(("user-agent", "grpc-go/1.80.0")) == 0.0
 
 
 def test_a_snapshot_that_breaks_off() -> None:
