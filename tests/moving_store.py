@@ -54,7 +54,9 @@ class Member:
         self.store.close()
 
     def set_free(self, mebibytes):
-        (self._proc / "meminfo").write_text(f"MemAvailable: {mebibytes << 10} kB\n")
+        """Replace the file atomically, because a snapshot's thread may be reading it."""
+        (self._proc / "next").write_text(f"MemAvailable: {mebibytes << 10} kB\n")
+        (self._proc / "next").replace(self._proc / "meminfo")
 
     def grow(self, key, mebibytes):
         with self.store.write() as transaction:

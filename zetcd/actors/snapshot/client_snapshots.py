@@ -84,6 +84,8 @@ class _Backup:
     waiting: list[SnapshotRead] = field(default_factory=list)
     #: The history reader. Set only while the store is being read.
     history: HistoryReader | None = None
+    #: Why the finished file was lost. The client learns this when it requests the next part.
+    failure: str | OSError = ""
 
     @property
     def memory_bytes(self) -> int:
@@ -144,7 +146,7 @@ class Backups:
         self._backups: dict[int, _Backup] = {}
         self._created_count = 0
         self._progress = ProgressLog(clock.now)
-        #: The number of snapshots that were abandoned because the disk was full or the store was replaced.
+        #: The number of snapshots that were abandoned for lack of disk space, of memory or of a store.
         self.failed_count = 0
         self._log: structlog.stdlib.BoundLogger = structlog.get_logger()
 
@@ -165,7 +167,10 @@ class Backups:
             self._refuse(sender, request, "the requested snapshot is no longer available")
             return
         backup.used_at = now
-        if backup.total_bytes:
+        if backup.failure:
+            self._refuse(sender, request, backup.failure)
+            self._remove(backup)
+        elif backup.total_bytes:
             self._respond(backup, request)
         else:
             backup.waiting.append(request)
@@ -230,6 +235,9 @@ class Backups:
 
     def _give_back_memory(self, now: float) -> None:
         """Move one slice to the disk if the snapshots exceed their memory budget."""
+        for backup in list(self._backups.values()):
+            if backup.stored is not None and backup.stored.failure:
+                self._abort(backup, backup.stored.failure)
         used = self._memory_bytes()
         if used and self._memory.room_bytes(used, now) < 0:
             largest = max(self._backups.values(), key=lambda each: each.memory_bytes)
@@ -302,7 +310,9 @@ class Backups:
     def _export(self, backup: _Backup, source: CheckpointSource) -> Generator[None, None, int]:
         """Export the store in etcd's bucket format and return the size. See `HistoryReader.step` for exceptions."""
         name = f"backup-{backup.id}-snapshot{PARTIAL_SUFFIX}"
-        stored = backup.stored = SpillFile(self._files, name, self._write_bytes_per_second)
+        stored = backup.stored = SpillFile(
+            self._files, name, self._write_bytes_per_second, self._memory.must_discard
+        )
         store_bytes = source.size().used_bytes
         self._memory.set_store_bytes(store_bytes)
         self._grant_memory(stored)
@@ -333,7 +343,12 @@ class Backups:
                 backup.reader, request, f"offset {request.offset} is beyond the end of the snapshot"
             )
             return
-        blob = backup.file.pread(size, request.offset)
+        try:
+            blob = backup.file.pread(size, request.offset)
+        except OSError as error:
+            backup.waiting.append(request)
+            self._abort(backup, error)
+            return
         self._send(
             backup.reader,
             SnapshotPart(request.request_id, backup.id, backup.total_bytes, blob),
@@ -356,7 +371,11 @@ class Backups:
         self._log.error("failed to create a snapshot for a client", error=str(reason))
         for request in backup.waiting:
             self._refuse(backup.reader, request, reason)
-        self._remove(backup)
+        if backup.waiting:
+            self._remove(backup)
+        else:
+            backup.failure = reason
+            self._reset(backup)
 
     def _remove(self, backup: _Backup) -> None:
         del self._backups[backup.id]

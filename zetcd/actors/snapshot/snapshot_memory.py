@@ -28,6 +28,14 @@ class SnapshotMemory:
         if self._placement is not None:
             self._placement.record_snapshot_bytes(used_bytes)
 
+    def must_discard(self) -> bool:
+        """Return whether no time is left to move a snapshot to the disk. Any thread may call this."""
+        if self._placement is None or not self._placement.is_memory_exhausted():
+            return False
+        # The store's budget would otherwise count the freed memory twice until the actor's loop runs again.
+        self.record_use(0)
+        return True
+
     def room_bytes(self, used_bytes: int, now: float) -> int:
         """Return how much more memory the snapshots may use. The result is negative if they must give some back."""
         if self._placement is not None and now >= self.next_measure:

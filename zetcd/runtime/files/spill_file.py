@@ -2,11 +2,12 @@
 
 from __future__ import annotations
 
+from collections.abc import Callable
 from contextlib import suppress
 
 from zetcd.runtime.files.checkpoints import CheckpointFiles
-from zetcd.runtime.files.durable import File, OSFile
-from zetcd.runtime.files.memory_file import create_memory_file
+from zetcd.runtime.files.durable import File
+from zetcd.runtime.files.expendable_file import ExpendableFile
 from zetcd.runtime.files.write_behind import QUEUED_BYTES_MAX, WriteBehind
 
 
@@ -16,20 +17,34 @@ class SpillFile:
     The memory has no name, so the kernel frees it if the process dies.
     """
 
-    def __init__(self, files: CheckpointFiles, name: str, write_bytes_per_second: int) -> None:
-        """The disk is not accessed until the first byte spills into the file ``name``."""
+    def __init__(
+        self,
+        files: CheckpointFiles,
+        name: str,
+        write_bytes_per_second: int,
+        must_discard: Callable[[], bool],
+    ) -> None:
+        """The disk is not accessed until the first byte spills into the file ``name``.
+
+        See `ExpendableFile` for ``must_discard``.
+        """
         self._files = files
         self._path = files.path(name)
         self._write_bytes_per_second = write_bytes_per_second
-        self._memory: OSFile | None = None
+        self._memory: ExpendableFile | None = None
         with suppress(OSError):
-            self._memory = OSFile(create_memory_file(b""))
+            self._memory = ExpendableFile(must_discard)
         self._disk: File | None = None
         self.memory_bytes = 0
         #: The size up to which the file may grow in memory. The owner can change it at any time.
         self.memory_bytes_max = 0
         #: Flushes the part on disk, if there is one.
         self.writes: WriteBehind | None = None
+
+    @property
+    def failure(self) -> OSError | None:
+        """The error that reports the loss of the part in memory, or None while the file is intact."""
+        return None if self._memory is None else self._memory.failure
 
     def pwrite(self, content: bytes, offset: int) -> None:
         end = offset + len(content)

@@ -157,6 +157,10 @@ class MemoryPlacement(Placement):
             store_bytes=max(store_bytes, self.file_bytes()),
         )
 
+    def is_memory_exhausted(self) -> bool:
+        """Return whether half of the reserve is gone, so that the kernel may soon kill an actor."""
+        return self._memory.free_bytes(0) < self._reserved_bytes // 2
+
     def record_snapshot_bytes(self, used_bytes: int) -> None:
         """Tell all of the member's processes how much memory the clients' snapshots are using."""
         path = self.directories.memory_dir / SNAPSHOT_USE_NAME

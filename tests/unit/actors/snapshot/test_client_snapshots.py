@@ -11,6 +11,7 @@ import pytest
 
 from tests.doubles.clock import ManualClock
 from tests.doubles.files import MemoryFileSystem
+from tests.integration.cluster import wait_until
 from tests.moving_store import Member, moving_store
 from tests.unit.actors.pressured_clock import PressuredClock
 from tests.unit.core.etcd_snapshot.bolt.files import reader_of
@@ -286,6 +287,27 @@ def test_snapshots_stay_in_memory_until_it_runs_short(tmp_path: Path, member: Me
     assert len(stage.names()) == len(parts)
     assert {download(stage, part) for part in parts} == {from_memory}
     assert stage.names() == []
+    stage.backend.close()
+
+
+@pytest.mark.parametrize("loop_notices_first", [False, True])
+def test_a_snapshot_is_discarded_without_the_loop_before_memory_runs_out(
+    tmp_path, member, loop_notices_first
+):
+    stage = Stage(tmp_path, placement=member.placement)
+    stage.store.put(b"k", bytes(2 * backups.PART_BYTES))
+    stage.read(0, 0)
+    part = stage.settle()
+    memory = stage.backups._backups[part.snapshot_id].stored._memory._file
+    assert memory.size() == part.total_bytes
+    member.set_free(50)
+    wait_until(lambda: not memory.size(), "the memory is free")
+    if loop_notices_first:
+        stage.backups.advance(stage.source, stage.now)
+    stage.read(part.snapshot_id, len(part.blob))
+    assert "memory ran out" in stage.settle().failure
+    assert stage.backups.failed_count == 1
+    assert dict(stage.backups.facts())["backups_open"] == "0"
     stage.backend.close()
 
 

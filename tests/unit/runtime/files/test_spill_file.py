@@ -14,7 +14,7 @@ from zetcd.runtime.files.spill_file import SpillFile
 @pytest.mark.parametrize("seed", range(8))
 def test_random_writes_and_spills_keep_the_content(seed):
     rng, disk, model = Random(seed), MemoryFileSystem(), bytearray()
-    with closing(SpillFile(CheckpointFiles(disk, "/snap", 1), "file", MIB)) as file:
+    with closing(SpillFile(CheckpointFiles(disk, "/snap", 1), "file", MIB, lambda: False)) as file:
         file.memory_bytes_max = seed * MIB
         for step in range(30):
             offset = rng.choice([len(model), rng.randint(0, len(model))])
@@ -33,7 +33,7 @@ def test_random_writes_and_spills_keep_the_content(seed):
 def test_a_file_that_fits_in_memory_does_not_touch_the_disk():
     disk = MemoryFileSystem()
     disk.room_bytes = -1
-    with closing(SpillFile(CheckpointFiles(disk, "/snap", 1), "file", MIB)) as file:
+    with closing(SpillFile(CheckpointFiles(disk, "/snap", 1), "file", MIB, lambda: False)) as file:
         file.memory_bytes_max = 5
         file.pwrite(b"hello", 0)
         assert file.pread(5, 0) == b"hello"
