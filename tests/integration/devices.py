@@ -55,6 +55,10 @@ class DeviceNode(Node):
         except OSError as error:
             return f"({error})"
 
+    def _has_starting_gateway(self) -> bool:
+        # A status query accesses the data directory, which could block the test before it heals the device.
+        return not self.device.is_blocked and super()._has_starting_gateway()
+
     @contextlib.contextmanager
     def mounted(self, file_system: str) -> Iterator[None]:
         """Mount the node's device for the duration of the block."""
