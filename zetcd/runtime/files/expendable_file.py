@@ -24,7 +24,11 @@ class ExpendableFile:
         self._closed = threading.Event()
         #: The error that every access raises once the content has been discarded.
         self.failure: OSError | None = None
-        threading.Thread(target=self._watch, args=(must_discard,), daemon=True).start()
+        try:
+            threading.Thread(target=self._watch, args=(must_discard,), daemon=True).start()
+        except RuntimeError as error:
+            self._file.close()
+            raise OSError(errno.EAGAIN, str(error)) from error
 
     def _watch(self, must_discard: Callable[[], bool]) -> None:
         while not self._closed.wait(_CHECK_SECONDS):

@@ -1,5 +1,6 @@
 """Tests that a file keeps its content wherever its bytes are."""
 
+import threading
 from contextlib import closing
 from random import Random
 
@@ -40,3 +41,16 @@ def test_a_file_that_fits_in_memory_does_not_touch_the_disk():
         with pytest.raises(OSError, match="No space"):
             file.pwrite(b"!", 5)
     assert not disk.calls
+
+
+def test_the_file_uses_the_disk_if_no_thread_can_start():
+    files = CheckpointFiles(MemoryFileSystem(), "/snap", 1)
+    previous = threading.stack_size(1 << 60)
+    try:
+        file = SpillFile(files, "file", MIB, lambda: False)
+    finally:
+        threading.stack_size(previous)
+    with closing(file):
+        file.memory_bytes_max = MIB
+        file.pwrite(b"hello", 0)
+        assert (file.pread(5, 0), file.memory_bytes) == (b"hello", 0)
