@@ -63,6 +63,7 @@ class Node:
         self.client_port, self.peer_port, self.native_port = ports
         self.peer_scheme = "tcp"
         self.process: MemberProcess | None = None
+        self._is_starting = False
         #: Environment variables for the node's processes, in addition to those inherited from the tests.
         self.environment: Mapping[str, str] = {}
         #: Environment variables for every process on the node's machine, such as clock settings.
@@ -117,6 +118,7 @@ initial-cluster = "{initial_cluster}"
 
     def _supervise(self, zetcd: Sequence[str], variables: Mapping[str, str]) -> None:
         assert self.process is None
+        self._is_starting = True
         command = [*zetcd, "supervise", self.config_path]
         environment = {**os.environ, **self.machine_environment, **variables}
         with self.on_machine():
@@ -261,7 +263,8 @@ initial-cluster = "{initial_cluster}"
                 client.get(b"health")
         except ZetcdError:
             return False
-        return not self._has_starting_gateway()
+        self._is_starting = self._is_starting and self._has_starting_gateway()
+        return not self._is_starting
 
     def _has_starting_gateway(self) -> bool:
         # A test may have broken the configuration file or stopped the supervisor.
