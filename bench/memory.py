@@ -17,16 +17,27 @@ from bench.results import Memory
 def memory_of(pid: int) -> Memory:
     """Return the memory usage of a process and its descendants, counting shared pages and files only once."""
     sizes: Counter[str] = Counter()
+    for each in _tree(pid):
+        with suppress(OSError):
+            for line in Path(f"/proc/{each}/smaps_rollup").read_text().splitlines()[1:]:
+                name, kibibytes, _ = line.split()
+                sizes[name] += 1024 * int(kibibytes)
+    return Memory(sizes["Pss_Anon:"], tmpfs_bytes_of(pid), sizes["Pss_File:"])
+
+
+def tmpfs_bytes_of(pid: int) -> int:
+    """Return the size of the files that a process and its descendants hold in memory. This walks no pages."""
     files: dict[tuple[int, int], int] = {}
+    for each in _tree(pid):
+        with suppress(OSError):
+            files.update(_tmpfs_files(each))
+    return sum(files.values())
+
+
+def _tree(pid: int) -> list[int]:
     with suppress(psutil.NoSuchProcess):
-        root = psutil.Process(pid)
-        for process in (root, *root.children(recursive=True)):
-            with suppress(OSError):
-                for line in Path(f"/proc/{process.pid}/smaps_rollup").read_text().splitlines()[1:]:
-                    name, kibibytes, _ = line.split()
-                    sizes[name] += 1024 * int(kibibytes)
-                files.update(_tmpfs_files(process.pid))
-    return Memory(sizes["Pss_Anon:"], sum(files.values()), sizes["Pss_File:"])
+        return [pid, *(each.pid for each in psutil.Process(pid).children(recursive=True))]
+    return []
 
 
 def _tmpfs_files(pid: int) -> Iterator[tuple[tuple[int, int], int]]:
@@ -37,5 +48,7 @@ def _tmpfs_files(pid: int) -> Iterator[tuple[tuple[int, int], int]]:
         with suppress(OSError):
             file = link.stat()
             device = f"{os.major(file.st_dev)}:{os.minor(file.st_dev)}"
-            if stat.S_ISREG(file.st_mode) and device in in_memory:
+            # A snapshot is built in a memfd, whose tmpfs is not among the mounts.
+            is_memfd = str(link.readlink()).startswith("/memfd:")
+            if stat.S_ISREG(file.st_mode) and (is_memfd or device in in_memory):
                 yield (file.st_dev, file.st_ino), 512 * file.st_blocks

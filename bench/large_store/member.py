@@ -17,7 +17,7 @@ from typing import Final, NamedTuple
 import psutil
 
 from bench import tls
-from bench.memory import memory_of
+from bench.memory import memory_of, tmpfs_bytes_of
 from bench.systems.member import MemberProcess
 from zetcd.client import Client
 from zetcd.errors import ZetcdError
@@ -27,7 +27,7 @@ from zetcd.runtime.lmdb.memory_directory import remove_orphans
 STEP_SECONDS_MAX: Final = 7_200.0
 _SAMPLE_SECONDS: Final = 1.0
 _POLL_SECONDS: Final = 0.05
-#: Interval between memory samples. Each sample makes the kernel walk all mapped pages.
+#: Interval between samples of the heap. Each sample makes the kernel walk all mapped pages.
 _MEMORY_SECONDS: Final = 5.0
 
 
@@ -56,7 +56,7 @@ class Member:
         self.client_url, self.peer_url = _free_urls("https" if system.is_tls else "http")
         #: The peak total file size, and the peak memory usage excluding the page cache.
         self.file_bytes_max = self.memory_bytes_max = 0
-        #: The peak memory usage excluding both the page cache and an in-memory store.
+        #: The peak memory usage excluding the page cache, and a store or a snapshot in memory.
         self.heap_bytes_max = 0
         self._process: MemberProcess | None = None
 
@@ -133,13 +133,12 @@ class Member:
         return total
 
     def _keep_sampling(self, process: MemberProcess) -> None:
-        measure_at = 0.0
+        measure_at, heap = 0.0, 0
         while self._process is process:
             if time.monotonic() >= measure_at:
-                used = memory_of(process.pid)
-                memory = used.anonymous_bytes + used.tmpfs_bytes
-                self.memory_bytes_max = max(self.memory_bytes_max, memory)
-                self.heap_bytes_max = max(self.heap_bytes_max, used.anonymous_bytes)
+                heap = memory_of(process.pid).anonymous_bytes
+                self.heap_bytes_max = max(self.heap_bytes_max, heap)
                 measure_at = time.monotonic() + _MEMORY_SECONDS
+            self.memory_bytes_max = max(self.memory_bytes_max, heap + tmpfs_bytes_of(process.pid))
             self.file_bytes_max = max(self.file_bytes_max, self.file_bytes())
             time.sleep(_SAMPLE_SECONDS)
