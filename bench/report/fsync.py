@@ -10,7 +10,6 @@ from bench.results import Session
 from bench.session import ETCD, NATIVE, ZETCD
 from bench.summary import lines_of
 from bench.sweep.cases import Case
-from bench.trust import FOREIGN_SHARE_MAX
 
 if TYPE_CHECKING:
     from matplotlib.axes import Axes
@@ -48,14 +47,11 @@ def rates_of(session: Session) -> Rates:
 def _conditions(session: Session) -> str:
     seconds = session.measurements[0].report.seconds
     build = "" if "compiled" in session.versions.get(ZETCD, "").split() else "; uncompiled"
-    is_busy = any(
-        each.usage.foreign_cpu_seconds
-        > FOREIGN_SHARE_MAX * each.usage.wall_seconds * each.usage.cores
-        for each in session.measurements
-    )
+    disturbed = sum(bool(each.disturbances) for each in session.measurements)
+    noise = f"; noise in {disturbed} of {len(session.measurements)} runs" if disturbed else ""
     return (
         f"3 members and {PUTS.clients} clients on {session.machine.get('cores', '?')} shared cores; "
-        f"256-byte values; {seconds:.3g} s per point{build}{'; busy machine' if is_busy else ''}"
+        f"256-byte values; {seconds:.3g} s per point{build}{noise}"
     )
 
 

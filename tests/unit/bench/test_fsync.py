@@ -1,5 +1,6 @@
 """Tests the report of the README's benchmark, and what its command does with the tools that it finds."""
 
+import msgspec
 import pytest
 
 from bench.fsync import WORKLOADS, comparable
@@ -36,6 +37,13 @@ def test_the_table_has_each_delay_with_its_limit_and_no_invalid_result():
         ("10 ms", "200", "500", "10,000"),
         ("100 ms", "200", "500", "1,000"),
     )
+
+
+def test_the_title_counts_the_runs_that_the_machine_disturbed():
+    made = session_of({"zetcd": 500})
+    assert "noise" not in fsync_table(made).title
+    made.measurements[0] = msgspec.structs.replace(made.measurements[0], disturbances=("steal",))
+    assert "noise in 1 of 4 runs" in fsync_table(made).title
 
 
 def test_the_native_protocol_is_labelled_and_neither_compared_nor_published():
