@@ -20,9 +20,9 @@ from typing import Final
 from rich.console import Console
 from rich.table import Table
 
-from bench import tls
+from bench import builds, tls
 from bench.guard import Refused, interruptible, only_one
-from bench.report.manual import markdown, markdown_rows
+from bench.report.manual import Row, markdown, markdown_rows
 from bench.report.publishing import directory_of, save_blocks
 from bench.report.tables import NOTHING
 from bench.session import ETCD, ZETCD, Options, start_cluster
@@ -67,7 +67,8 @@ def _say(text: str) -> None:
 
 def _start(system: str, port: int, options: argparse.Namespace, stack: ExitStack) -> Run:
     _say(f"{system}: starting one member and a control plane")
-    cluster = start_cluster(system, Options(base_port=port, is_tls=options.is_tls), members=1)
+    settings = Options(base_port=port, is_tls=options.is_tls, builds=options.build)
+    cluster = start_cluster(system, settings, members=1)
     stack.callback(cluster.directory.remove)
     device = mount(cluster.members[0], options.file_system, options.seconds, stack)
     stack.enter_context(cluster)
@@ -104,20 +105,30 @@ def _step(runs: list[Run], delay: int, seconds: float) -> None:
             run.fail(delay, "no pod was replaced")
 
 
-def _show(runs: list[Run], options: argparse.Namespace) -> None:
+def _table(runs: list[Run], seconds: float) -> tuple[Row, list[Row]]:
     columns = ("Delay per disk request", *(run.system for run in runs))
-    rows = [
+    rows: list[Row] = [
         (f"{delay:,} ms", *(run.results.get(delay, NOTHING) for run in runs))
         for delay in sorted({delay for run in runs for delay in run.results})
     ]
     largest = (f"{run.largest_delay:,} ms" if run.largest_delay else "none" for run in runs)
-    rows.append((f"largest that passed for {options.seconds:g} s", *largest))
+    rows.append((f"largest that passed for {seconds:g} s", *largest))
+    return columns, rows
+
+
+def _show(runs: list[Run], options: argparse.Namespace) -> None:
+    columns, rows = _table(runs, options.seconds)
     table = Table(*columns)
     for row in rows:
         table.add_row(*row)
     Console(width=max(100, Console().width), markup=False).print(table)
+    if published := [run for run in runs if run.system not in options.build]:
+        _save(published, options)
+
+
+def _save(runs: list[Run], options: argparse.Namespace) -> None:
     blocks = {
-        "control-plane": markdown(columns, rows),
+        "control-plane": markdown(*_table(runs, options.seconds)),
         "overview/control-plane": overview_row(runs),
     }
     program = "python -m bench control_plane"
@@ -143,11 +154,13 @@ def arguments() -> argparse.Namespace:
     add("--program", default=PROGRAMS[0], help="kube-apiserver; the other two must be beside it")
     add("--delays", type=int, nargs="+", default=_DELAYS_MS, metavar="MS")
     add("--seconds", type=int, default=180, help="how long each delay lasts")
-    add("--systems", nargs="+", choices=(ETCD, ZETCD), default=(ETCD, ZETCD))
+    add("--systems", nargs="+", help="default: etcd, zetcd and every --build")
+    builds.add_argument(parser)
     add("--file-system", choices=FILE_SYSTEMS, default=FILE_SYSTEMS[0])
     add("--base-port", type=int, default=24_700)
     tls.add_argument(parser)
     options = parser.parse_args()
+    _choose_systems(parser, options)
     for name, value in (("delays", min(options.delays)), ("seconds", options.seconds)):
         if value <= 0:
             parser.error(f"--{name} is {value}; it must be above 0")
@@ -158,6 +171,17 @@ def arguments() -> argparse.Namespace:
                 f"{options.programs} has no {name}; `make bench-control-plane` installs it"
             )
     return options
+
+
+def _choose_systems(parser: argparse.ArgumentParser, options: argparse.Namespace) -> None:
+    try:
+        options.build = builds.parse(options.build)
+    except ValueError as error:
+        parser.error(str(error))
+    known = (ETCD, ZETCD, *options.build)
+    options.systems = options.systems or known
+    if unknown := [each for each in options.systems if each not in known]:
+        parser.error(f"no such system: {unknown[0]!r}; choose from {', '.join(known)}")
 
 
 def _measure(options: argparse.Namespace, stack: ExitStack) -> None:
