@@ -494,8 +494,13 @@ bench: $(VENV)/.bench-stamp ## compare latency under load with etcd; takes twent
 	@$(PREFER_COMPILED)
 	exec $(RUN_BENCH) $(if $(WORKLOADS),short $(WORKLOADS),curve $(SETUPS)) $(if $(ROUNDS),--rounds $(ROUNDS))
 
+# The other tools are checked in Python, which first takes a minute to set up.
+.PHONY: check-compiler
+check-compiler:
+	@command -v cc >/dev/null || { echo "zetcd: delaying fsync needs a C compiler; as root: apt install gcc python3-dev" >&2; exit 1; }
+
 .PHONY: bench-sweep
-bench-sweep: $(VENV)/.bench-stamp ## measure slow disks: SWEEP=fsync plots throughput against fsync latency in three minutes; as root, the default also stalls devices (SWEEP=--help)
+bench-sweep: $(if $(filter fsync,$(SWEEP)),check-compiler) $(VENV)/.bench-stamp ## measure slow disks: SWEEP=fsync plots throughput against fsync latency in three minutes; as root, the default also stalls devices (SWEEP=--help)
 	@$(BIN)/python -m bench check $(SWEEP_KIND)
 	$(PREFER_COMPILED)
 	exec $(RUN_BENCH) $(SWEEP_KIND) $(filter-out fsync,$(SWEEP))
@@ -637,5 +642,6 @@ $(BIN)/python:
 	    exit 1
 	  fi
 	fi
+	echo "zetcd: creating $(VENV)" >&2
 	rm -rf $(VENV)
 	"$$python" -m venv $(VENV)

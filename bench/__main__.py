@@ -69,7 +69,11 @@ def _measure(
         except KeyboardInterrupt:
             session.notes.append("interrupted: the results are incomplete")
             code = 130
-    write_report(session, _directory(arguments, part))
+    directory = _directory(arguments, part)
+    if code and (directory / "results.json").exists():
+        # An interrupted run must not replace earlier results.
+        directory /= "interrupted"
+    write_report(session, directory)
     return code
 
 

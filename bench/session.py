@@ -79,6 +79,8 @@ def new_session(options: Options) -> Session:
             session.absent |= dict.fromkeys(needed_by, reason)
     options.systems = tuple(each for each in options.systems if each not in session.absent)
     session.machine, session.versions = machine_facts(options.runs_dir), versions()
+    if ETCD in session.absent:
+        session.versions["etcd"] = "(not measured)"
     return session
 
 
@@ -236,7 +238,7 @@ def run_driver(spec: Spec, workload: Workload, *, is_native: bool) -> Report:
 
 def _told(measured: Measurement) -> str:
     """Format the progress line for a measurement."""
-    disturbed = ["DISTURBED"] if measured.disturbances else []
+    disturbed = ["(busy machine)"] if measured.disturbances else []
     # The report lists the disturbances, which would not fit on this line.
     others = (each for each in measured.doubts if each not in measured.disturbances)
     doubts = "; ".join((*disturbed, *filter(None, [measured.void]), *others))

@@ -54,7 +54,7 @@ def _program() -> Path:
     program.parent.mkdir(exist_ok=True)
     # Compile to a temporary name, because another benchmark may be running the existing binary.
     made = program.with_suffix(f".{os.getpid()}")
-    _run(["cc", "-O2", str(_SOURCE), "-o", str(made)], "a C compiler (apt install gcc libc6-dev)")
+    _run(["cc", "-O2", str(_SOURCE), "-o", str(made)], "a C compiler (apt install gcc python3-dev)")
     return made.replace(program)
 
 

@@ -172,6 +172,9 @@ def test_syncs_are_delayed_when_only_the_native_driver_runs(tmp_path: Path) -> N
 
 def test_ctrl_c_leaves_nothing_and_reports_what_there_is(tmp_path: Path) -> None:
     arguments = ("put-1", "--systems", "zetcd-native", "--rounds", "1", "--seconds", "60")
+    earlier = tmp_path / "report/results.json"
+    earlier.parent.mkdir()
+    earlier.write_text("earlier")
     with subprocess.Popen(
         command(tmp_path, *arguments), stdout=subprocess.PIPE, stderr=subprocess.STDOUT, text=True
     ) as process:
@@ -184,7 +187,8 @@ def test_ctrl_c_leaves_nothing_and_reports_what_there_is(tmp_path: Path) -> None
     deadline = time.monotonic() + 20
     while any(psutil.pid_exists(pid) for pid in pids):
         assert time.monotonic() < deadline, "a member outlived the benchmark"
-    assert "interrupted" in (tmp_path / "report" / "report.html").read_text()
+    assert "interrupted" in (tmp_path / "report/interrupted/report.html").read_text()
+    assert earlier.read_text() == "earlier"
 
 
 def test_the_command_line_knows_its_parts() -> None:
