@@ -9,6 +9,7 @@ SOCKET.setsockopt(ZMQ::LINGER, 0)
 SOCKET.setsockopt(ZMQ::RCVTIMEO, 30_000) # A member pings every 2 s: silence means it is gone.
 SOCKET.connect(ARGV.fetch(0))
 $stdout.sync = true
+trap('INT', 'SYSTEM_DEFAULT')
 
 def transmit(kind, request_id, body = nil)
   SOCKET.send_string([0x5A, 1, kind, 0, request_id, 0].pack('C4Q>N') + (body&.to_msgpack || ''))
