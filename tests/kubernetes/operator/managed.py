@@ -22,7 +22,9 @@ SMALL = {"resources": {"requests": {"cpu": "10m", "memory": "64Mi"}}}
 def install_definitions(rig, charts=PROJECT / "charts"):
     rendered = rig.run("helm", "template", charts / "zetcd-crds").stdout
     rig.kubectl("apply", "--server-side", "--force-conflicts", "--filename=-", stdin=rendered)
-    rig.kubectl("wait", "--for=condition=Established", "crd/etcdclusters.zetcd.dev")
+    # `kubectl wait` fails at once while a new definition has no conditions.
+    wait = ("kubectl", "wait", "--for=condition=Established", "crd/etcdclusters.zetcd.dev")
+    until(lambda: not rig.run(*wait, check=False).returncode, "the definition to be established")
 
 
 def install_chart(namespace, **values):
