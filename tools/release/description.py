@@ -20,7 +20,8 @@ _REMOTE = re.compile(
 _RELATIVE_LINK = re.compile(r"(!?)(\[[^\]]*\])\((?!\w+:|#)([^)\s]+)\)")
 #: The passages that apply only to a checkout, and their replacements.
 _PUBLISHED = {
-    r"pip install '\..*\nZETCD_COMPILE=0 .*": "pip install 'zetcd[backup]'",
+    r"pip install '\..*": "pip install 'zetcd[backup]'",
+    r"`ZETCD_COMPILE=0` skips compiling.*?\. ": "",
     r'pip install "git\+.*"': "pip install zetcd-client",
     r" and is not published on PyPI": "",
     r" For \[Kubernetes\]\S+ you have to build the image yourself\.": "",
