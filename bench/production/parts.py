@@ -31,8 +31,9 @@ SUDDEN_DELAY_SECONDS: Final = 1
 LIST_VALUE_BYTES: Final = 2_000
 _SMALL_STORE_KEYS: Final = 1_000
 _SAMPLE_SECONDS: Final = 0.05
-#: How long the clusters serve puts on fast disks before the disks become slow.
-_FAST_SECONDS: Final = 5.0
+#: How long the clusters serve puts on fast disks before the disks become slow. On busy cores, a new member can take
+#: over 5 s to create its reserve, and the failures of a member without one would outweigh all others.
+_FAST_SECONDS: Final = 20.0
 _LISTS: Final = {"list": "all values", "list-stream": "as a stream", "list-keys": "only the keys"}
 
 
