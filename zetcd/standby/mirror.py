@@ -245,8 +245,7 @@ def download_snapshot(
     # Log in again first. Changes to users may have invalidated the auth token, and streaming calls do not refresh it.
     source.login(_USERS_SECONDS)
     writing, digest, tail = cipher_at(0), hashlib.sha256(), b""
-    stream = source.stream("Maintenance/Snapshot", pb.SnapshotRequest(), pb.SnapshotResponse)
-    for each in stream.all(seconds):
+    for each in source.snapshot(seconds):
         data = tail + each.blob
         data, tail = data[:-DIGEST_BYTES], data[-DIGEST_BYTES:]
         digest.update(data)

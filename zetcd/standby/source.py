@@ -28,6 +28,7 @@ from zetcd.api.http2.codes import ConnectionFault
 from zetcd.api.protobuf import decode, encode
 from zetcd.client.grpc.carrier import Relay
 from zetcd.client.grpc.connection import CallEnded, Connection, GoAwayReceived, MessageReceived
+from zetcd.client.grpc.translation import SNAPSHOT, part_timeout
 from zetcd.client.grpc.transport import tls_context
 from zetcd.client.web import TlsOptions, WebAddress, parse_web_address
 from zetcd.errors import (
@@ -286,6 +287,16 @@ class SourceClient:
         This method does not refresh the auth token, so use `call` first to get a valid one.
         """
         return self._begin(method, request, kind, {"hasleader": "true"}, ends=ends)
+
+    def snapshot(self, seconds: float) -> Iterator[pb.SnapshotResponse]:
+        """Download a snapshot like a `stream`, waiting up to ``seconds`` for each part.
+
+        A zetcd source is told this timeout. Otherwise, it would assume 5 s, and hurry at the expense of its writes.
+        """
+        metadata = {"hasleader": "true"} | part_timeout(round(1000 * seconds))
+        return self._begin(SNAPSHOT, pb.SnapshotRequest(), pb.SnapshotResponse, metadata).all(
+            seconds
+        )
 
     def _begin(
         self,

@@ -531,8 +531,7 @@ class GrpcAdapter:
         """Respond to a snapshot read request as soon as the next chunk is available."""
         request_id, stream_id = header.request_id, request.id
         if not stream_id:
-            # A grpc-timeout would limit the whole download.
-            metadata = {**self._metadata, "zetcd-part-timeout": _timeout(header.deadline_ms)}
+            metadata = {**self._metadata, **part_timeout(header.deadline_ms)}
             stream_id = self._connection.call(SNAPSHOT, b"", metadata)
             self._calls[stream_id] = self._snapshots[stream_id] = _Snapshot()
         snapshot = self._snapshots.get(stream_id)
@@ -583,6 +582,11 @@ def _of_call(event: CallEnded) -> GrpcStatus:
     if event.status.code is Code.OK:
         return GrpcStatus(Code.INTERNAL, "the call ended without a response")
     return event.status
+
+
+def part_timeout(milliseconds: int) -> dict[str, str]:
+    """Return the header with the timeout for each part of a snapshot. A ``grpc-timeout`` would limit the whole file."""
+    return {"zetcd-part-timeout": _timeout(milliseconds)}
 
 
 def _timeout(milliseconds: int) -> str:
