@@ -279,9 +279,9 @@ test-overlapping: $(VENV)/.dev-stamp $(CURRENT_BUILD) ## run the long tests that
 
 .PHONY: test-compiled
 test-compiled: $(VENV)/.dev-stamp $(RELEASE)/.stamp ## run the unit tests of the compiled modules against the wheel (part of `make test-all`)
-	@$(COMPILED) ZETCD_IS_COMPILED=1 $(BIN)/python -m pytest -n $(or $(JOBS),3) -o pythonpath= -m "not interpreted" \
+	@$(COMPILED) ZETCD_IS_COMPILED=1 $(BIN)/python -m pytest -n $(or $(JOBS),3) -o pythonpath= -m "not interpreted and not overlapping" \
 	  tests/unit/common/test_compiled.py tests/unit/{actors,api/http2,gateway,runtime} tests/unit/core/{apply,etcd_snapshot,lease,mvcc,raft,wal,watch} tests/datadriven $(PYTEST)
-	$(COMPILED) ZETCD_IS_COMPILED=1 ZETCD_EXTENSION=0 exec $(BIN)/python -m pytest -o pythonpath= \
+	$(COMPILED) ZETCD_IS_COMPILED=1 ZETCD_EXTENSION=0 exec $(BIN)/python -m pytest -o pythonpath= -m "not overlapping" \
 	  tests/unit/common/test_compiled.py tests/unit/runtime/{sockets,test_mailbox.py} tests/integration/test_single_node.py $(PYTEST)
 
 .PHONY: test-lowest

@@ -72,6 +72,8 @@ _ALTERNATION = (
     "tests/compatibility/test_store_in_memory.py"
     "::test_each_release_uses_the_newest_store_and_never_a_stale_one"
 )
+_LOCKS = "tests/compatibility/test_locks.py::test_every_difference_from_a_release_is_a_corrected_wrong_result"
+_DISASTER = "tests/manual/test_sequences.py::test_a_disaster_ends_with_the_copy_that_the_plan_named"
 _SEEDS = "tests/simulation/test_simulation.py::test_promises_hold"
 _LIFECYCLE = "tests/lifecycle/test_lifecycle.py::test_a_lifecycle_keeps_every_promise"
 _CASE = "tests/surroundings/test_cases.py::test_that"
@@ -103,13 +105,21 @@ OVERLAPPING = {
     f"{_UPGRADE}[0.4.0]": f"{_UPGRADE}[0.7.0]",
     f"{_ALTERNATION}[0.6.0]": f"{_ALTERNATION}[0.7.0]",
     f"{_ALTERNATION}[0.5.0]": f"{_ALTERNATION}[0.7.0]",
-    f"{_UPGRADE}[0.2.0]": f"{_UPGRADE}[0.1.0]",
+    f"{_UPGRADE}[0.2.0]": f"{_UPGRADE}[0.7.0]",
+    f"{_UPGRADE}[0.1.0]": "tests/compatibility/test_directories.py",
+    f"{_LOCKS}[0.5.0]": f"{_LOCKS}[0.7.0]",
+    f"{_LOCKS}[0.6.0]": f"{_LOCKS}[0.7.0]",
+    "tests/compatibility/test_downgrade.py::test_no_release_executes": "tests/compatibility/test_fences.py",
+    f"{_DISASTER}[2-": f"{_DISASTER}[9-",
+    "tests/manual/test_users_and_roles.py": f"{_REAL}/etcd_api/test_auth.py",
+    "tests/manual/test_deploy.py::test_alerts_fire": "tests/manual/test_deploy.py::test_every_metric",
     f"{_ROUND}[kill -9 the leader]": f"{_REAL}/test_cluster_faults.py",
     f"{_ROUND}[kill -9 all members]": f"{_ROUND}[power loss of all members]",
     f"{_ROUND}[fdatasync + 300 ms": f"{_REAL}/test_slow_disk.py",
     f"{_UPGRADE}[0.3.0]": "tests/compatibility/test_downgrade.py",
     f"{_SEEDS}[1]": f"{_SEEDS}[0]",
-    f"{_LIFECYCLE}[7": f"{_LIFECYCLE}[6",
+    _LIFECYCLE: "tests/manual/test_manual.py",
+    "tests/layouts/test_layouts.py::test_clients_fare": f"{_REAL}/test_stalled_disk.py",
     f"{_ROUND}[10000 leases": f"{_REAL}/test_watch_lease.py",
     f"{_ROUND}[50 watchers": f"{_REAL}/test_watch_bursts.py",
     f"{_ROUND}[kill -9 apply-0": f"{_REAL}/test_actor_faults.py",
@@ -126,12 +136,14 @@ OVERLAPPING = {
     "tests/robustness/test_harness.py::test_a_cluster_that_does_not_sync": "tests/robustness/test_checkers.py",
     f"{_SEEDS}_with_background_work": "tests/unit/runtime/files/test_log_background.py",
     f"{_SEEDS}_with_priorities": f"{_REAL}/test_leader_priority.py",
-    **{f"{_OPERATOR}[{seed}]": f"{_OPERATOR}[1]" for seed in (41, 61, 81)},
+    **{f"{_OPERATOR}[{seed}]": f"{_OPERATOR}[1]" for seed in (21, 41, 61, 81)},
     f"{_SEARCH}[removal-and-elections]": f"{_SEARCH}[removal]",
     f"{_SEARCH}[founding-again]": f"{_SEARCH}[founding]",
     f"{_SEARCH}[restore-beside-old-version]": f"{_SEARCH}[restore]",
     f"{_SEARCH}[remount-of-two]": f"{_SEARCH}[remount]",
     f"{_SEARCH}[superseded-of-five]": f"{_SEARCH}[superseded]",
+    f"{_SEARCH}[promotion]": f"{_SEARCH}[removal]",
+    f"{_SEARCH}[unknown-copy]": f"{_SEARCH}[known-copy]",
     f"{_LOAD}[rolling-restart]": f"{_REAL}/test_rolling_restart.py",
     f"{_LOAD}[expiring-leases]": f"{_REAL}/test_watch_lease.py",
     f"{_LOAD}[watches-of": f"{_LOAD}[watches-in-one-stream]",
@@ -139,7 +151,23 @@ OVERLAPPING = {
     f"{_LOAD}[watchers-of-a-large-value]": f"{_REAL}/test_watch_bursts.py",
     f"{_REAL}/test_bench.py::test_a_delay_of_5_ms": f"{_REAL}/test_bench.py::test_one_workload",
     f"{_REAL}/test_bench.py::test_the_sweep": f"{_REAL}/test_device.py",
+    f"{_REAL}/test_bench.py::test_the_benchmarks_standby": f"{_REAL}/standby/test_cutover.py",
     f"{_REAL}/test_repair.py::test_clientv3_sees_no_more": f"{_REAL}/test_stepping_aside.py",
+    f"{_REAL}/etcd_api/test_apiserver.py": f"{_REAL}/etcd_api/test_go_client.py",
+    f"{_REAL}/etcd_api/test_python_clients.py": f"{_REAL}/etcd_api/test_foreign_clients.py",
+    f"{_REAL}/grpc_transport/test_go_programs.py::test_h2spec": f"{_REAL}/grpc_transport/test_grpcio.py",
+    f"{_REAL}/standby/test_prepare.py": f"{_REAL}/standby/test_cutover.py",
+    f"{_REAL}/standby/test_cutover.py::test_what_is_in_the_way": "tests/unit/standby/test_readiness.py",
+    f"{_REAL}/standby/test_regions.py::test_neither_a_rehearsal": "tests/search/test_disaster.py",
+    f"{_REAL}/test_peer_tls.py::test_a_cluster_moves_from_http": STORIES["peer TLS"],
+    f"{_REAL}/test_divergence.py::test_a_leader_that_differs": STORIES["divergence"],
+    f"{_REAL}/test_health.py::test_a_replacement_is_refused": STORIES["members"],
+    f"{_REAL}/test_names.py": "tests/unit/runtime/peers/test_member_query.py",
+    "tests/differential/test_commands.py": f"{_REAL}/test_zetcdctl.py",
+    "tests/protocol/test_late_requests.py::test_all_clients_share": "tests/protocol/test_clients.py",
+    "tests/unit/common/test_compiled.py::test_a_build_is_not_disturbed": (
+        "tests/unit/common/test_compiled.py::test_a_module_of_the_api"
+    ),
 }
 
 #: Groups of tests that must run sequentially on one worker because they share builds, fixed addresses or a cluster.

@@ -1,7 +1,7 @@
 """Tests that a cluster made by init has a backup that restores, under a real systemd.
 
-CI runs the first two tests. `make test-setup` runs the others, and `make setup-sequences` and `make disasters`
-run seeded sequences.
+CI runs one disaster and the short sequence, and `make test-setup` runs the tests marked ``systemd``.
+`make setup-sequences` and `make disasters` run seeded sequences.
 """
 
 from __future__ import annotations
