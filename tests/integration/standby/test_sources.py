@@ -62,6 +62,14 @@ def logs_in(standby, user, password):
         return False
 
 
+def serves(origin):
+    try:
+        with origin.client_at() as client:
+            return bool(client.get(b"/a").kvs)
+    except ZetcdError:
+        return False
+
+
 def follow(standby):
     """Make one change of each kind and wait for it to replicate. Return the lease of the key ``/a``."""
     (node,) = standby.nodes
@@ -133,7 +141,7 @@ def test_a_zetcd_source_of_0_3_0_is_followed_and_replaced_after_its_upgrade(tmp_
         node.stop()
         node.environment = {}
         node.start()
-        wait_until(lambda: logs_in(node, "root", PASSWORD), "the source serves again")
+        wait_until(lambda: serves(standby.origin), "the source serves again")
         standby.wait_following()
         assert "The source is now this cluster's standby." in take_over(standby, lease)
 
