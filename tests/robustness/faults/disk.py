@@ -24,6 +24,8 @@ batch-bytes-max = 65536
 [wal]
 segment-bytes = 262144
 """
+#: A failed write to a store in memory only moves the store to disk, and does not stop the member.
+_STORE_ON_DISK: Final = '\n[apply]\nstore-location = "disk"\n'
 _DISK_BYTES: Final = 32 * 1024 * 1024
 #: How long the disk remains slow, in seconds.
 _SLOW_SECONDS: Final = 8.0
@@ -56,7 +58,7 @@ class DiskFull(Fault):
                 data_dir.mkdir(mode=0o700, parents=True)
                 path = data_dir / "db"
             self._mounts.append(Tmpfs(path, _DISK_BYTES))
-        on_disk = "" if self.what == "log" else '\n[apply]\nstore-location = "disk"\n'
+        on_disk = "" if self.what == "log" else _STORE_ON_DISK
         return ArenaSetting(extra=_SMALL_SEGMENTS + on_disk, extra_of=wal_dirs)
 
     def inject(self, stage: Stage) -> None:
@@ -114,6 +116,9 @@ class FailingDisk(Fault):
 
     def missing(self) -> str:
         return strace_missing()
+
+    def setting(self, directory: Path) -> ArenaSetting:
+        return ArenaSetting(extra=_STORE_ON_DISK if self.actor == "apply-0" else "")
 
     def inject(self, stage: Stage) -> None:
         node = stage.victim(self.role)
