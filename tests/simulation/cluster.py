@@ -245,10 +245,21 @@ class Cluster:
 
     def _await_calm(self, deadline: float) -> None:
         """Wait until all members have the same applied index and all watchers have caught up."""
-        is_calm = self.world.run_until(deadline, self._is_calm)
+        is_calm = self._recovers(deadline, self._is_calm)
         applied = [node.applied_index() for node in self.membership.members]
         seen = [watcher.next_revision for watcher in self.watchers]
         require(is_calm, "liveness", f"members have applied {applied}, watchers expect {seen}")
+
+    def _recovers(self, deadline: float, is_done: Callable[[], bool]) -> bool:
+        """Return whether ``is_done`` becomes true in time.
+
+        A member retries a snapshot's dead sender for 18 s before it accepts another offer. The time limit starts again
+        after that wait, which can begin after the faults have stopped.
+        """
+        if self.world.run_until(deadline, is_done):
+            return True
+        lost_sender_at = max(node.lost_sender_at for node in self.nodes)
+        return self.world.run_until(lost_sender_at + LIVENESS_SECONDS, is_done)
 
     def _is_calm(self) -> bool:
         """Return whether all members have the same applied index and all watchers have caught up."""
@@ -284,7 +295,7 @@ class Cluster:
             return node.node_id not in conf.voters
 
         self.world.after(0.0, attempt)
-        is_served = self.world.run_until(deadline, is_ok)
+        is_served = self._recovers(deadline, is_ok)
         require(is_served, "liveness", f"{node.name} does not serve: {calls and calls[-1]}")
 
 

@@ -172,6 +172,8 @@ class SimulatedNode:
         #: If the node lost entries or a checkpoint but still counts toward the quorum, the last index that it had
         #: before the loss. Otherwise 0.
         self.owes: Index = 0
+        #: When the node last gave up fetching a snapshot from a sender that no longer listens.
+        self.lost_sender_at = float("-inf")
         #: Whether the simulated administrator is working on the node, which prevents anything else from starting it.
         self.is_held = False
         #: Called when the node cannot recover without an administrator.
@@ -266,6 +268,10 @@ class SimulatedNode:
         elif kind is SnapshotFetched and not message.error:  # type: ignore[attr-defined]
             self.world.note("fetched", f"{self.name} {message}")
             self._invariants.offered(self, message.offer.snapshot)  # type: ignore[attr-defined]
+        elif isinstance(message, SnapshotFetched) and not any(
+            url in self._network.snapshots.listeners for url in message.offer.source_urls
+        ):
+            self.lost_sender_at = self.world.now
 
     def _observe_disk(self, kind: str) -> None:
         """Check the invariants after a file is removed, before the next sync makes anything else durable."""
