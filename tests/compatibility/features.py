@@ -46,7 +46,15 @@ from zetcd.messages.limits import LimitListRequest, LimitListResponse
 DISK_KEYS, ARCHIVE, ARCHIVE_KEY = "disk.keys", "archive", "archive.key"
 PASSWORDS: Final = {"root": "password of root", "app": "password of app"}
 #: The number of fields in a limit for each release. Later releases append new fields.
-_LIMIT_FIELDS: Final = {"0.2.0": 8, "0.3.0": 11, "0.4.0": 11, "0.5.0": 11, "0.6.0": 11, "0.7.0": 11}
+_LIMIT_FIELDS: Final = {
+    "0.2.0": 8,
+    "0.3.0": 11,
+    "0.4.0": 11,
+    "0.5.0": 11,
+    "0.6.0": 11,
+    "0.7.0": 11,
+    "0.8.0": 11,
+}
 _SET_UP: Final = """
 role add app
 role grant-permission app readwrite app/ --prefix

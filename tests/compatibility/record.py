@@ -25,6 +25,7 @@ RELEASES: Final = {
     "0.5.0": "1ea72b9d",
     "0.6.0": "a80cd185",
     "0.7.0": "b7e9acbe",
+    "0.8.0": "18724549",
 }
 PREVIOUS_RELEASE: Final = list(RELEASES)[-1]
 #: The releases that reject the current data formats.
@@ -51,7 +52,7 @@ RECORDED: Final = {
         "spare_segments",
     ),
 }
-RECORDED["0.7.0"] = (*RECORDED["0.6.0"], "reserves")
+RECORDED["0.7.0"] = RECORDED["0.8.0"] = (*RECORDED["0.6.0"], "reserves")
 
 
 def recorded(release: str, name: str) -> Path:

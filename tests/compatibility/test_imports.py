@@ -22,7 +22,7 @@ from zetcd.compat.imports import current_name
 
 pytestmark = pytest.mark.skipif(not released.is_in_history(), reason="needs the git history")
 
-#: The public modules listed in docs/python-modules.md.
+#: The public modules listed in docs/coding/python-modules.md.
 PUBLIC = ("zetcd.client", "zetcd.messages", "zetcd.errors", "zetcd.curve_keys")
 #: Internal names that were removed in 0.5.0 along with the feature they implemented. No name may be added.
 DELETED = Path(__file__).parents[1] / "testdata/released/deleted-names.txt"

@@ -130,6 +130,7 @@ CORRECTED = {
             and is_blocked(step.new, step.before)
         ),
     },
+    "0.8.0": {},
 }
 
 

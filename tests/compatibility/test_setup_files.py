@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import json
+import time
 from pathlib import Path
 
 import pytest
@@ -19,7 +20,7 @@ from zetcd.setup.secret import Stage, read_secret
 JOIN_SECRET, RECOVERY_FILE = Path("a/join.secret"), Path("a/recovery.secret")
 
 
-@pytest.fixture(autouse=True, params=["0.5.0", "0.6.0", "0.7.0"])
+@pytest.fixture(autouse=True, params=["0.5.0", "0.6.0", "0.7.0", "0.8.0"])
 def expected(request, tmp_path, monkeypatch):
     found = unpack(recorded(request.param, "setup_files"), "site", tmp_path)
     monkeypatch.chdir(tmp_path / "site")
@@ -65,14 +66,14 @@ def test_a_recovery_file_restores_the_data_and_the_access_of_an_application():
         site.stop("c")
 
 
-@pytest.mark.parametrize("expected", ["0.6.0", "0.7.0"], indirect=True)
+@pytest.mark.parametrize("expected", ["0.6.0", "0.7.0", "0.8.0"], indirect=True)
 def test_a_moved_archive_refuses_a_restore_and_names_its_new_place():
     advice = f"--archive {read_secret(JOIN_SECRET).archive.url}"
     Site(Path.cwd()).type("c", f"init --restore {RECOVERY_FILE} --archive old-archive", advice)
 
 
 @pytest.mark.integration
-@pytest.mark.parametrize("expected", ["0.6.0", "0.7.0"], indirect=True)
+@pytest.mark.parametrize("expected", ["0.6.0", "0.7.0", "0.8.0"], indirect=True)
 def test_a_restore_may_be_repeated_only_with_its_recorded_options():
     site, restore = Site(Path.cwd()), f"init --restore {RECOVERY_FILE} --archive archive"
     site.type("c", restore)
@@ -94,3 +95,21 @@ def test_the_archivers_functions_of_0_5_0_still_configure_it():
     assert (
         " ".join(units.archiver_arguments(host, access)) == f"backup run {host.config_file} {flags}"
     )
+
+
+@pytest.mark.integration
+@pytest.mark.timeout(300)
+@pytest.mark.parametrize("expected", ["0.8.0"], indirect=True)
+def test_a_rotation_that_an_earlier_release_began_is_finished_and_asks_for_another():
+    site = Site(Path.cwd())
+    site.type("c", f"init --restore {RECOVERY_FILE} --archive archive")
+    for stage in ("switch", "finish"):
+        try:
+            site.start("c")
+            said = site.type("c", f"rotate {stage}")
+        finally:
+            site.stop("c")
+    assert "rotate again" in said
+    assert "stop working" not in said
+    finished = read_secret(Path("c/join.secret"))
+    assert rotate.at_stage(finished, Stage.BEGIN, time.time()).has_new_keys is True

@@ -19,7 +19,6 @@ from zetcd import __version__
 
 pytestmark = [
     pytest.mark.integration,
-    pytest.mark.slow,
     pytest.mark.timeout(2400),
     pytest.mark.skipif(not released.is_in_history(), reason="the clone lacks the released commit"),
 ]

@@ -16,6 +16,7 @@ PACKAGE = Path(version.__file__).parents[1]
 VERSION = re.compile(r"3\.\d+(\.\d+)?")
 
 
+@pytest.mark.slow
 def test_no_other_file_says_a_version_of_etcd() -> None:
     found = [
         f"{path.relative_to(PACKAGE)}:{node.lineno}: {node.value!r}"
