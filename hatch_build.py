@@ -5,13 +5,15 @@ control. A wheel also contains the ZeroMQ C extensions and the performance-criti
 their type annotations. Python imports the compiled modules in preference to their source files. Editable installs are
 never compiled, so that changes to the source take effect.
 
-    ZETCD_COMPILE   1: fail if compilation is not possible; 0: do not compile; unset: try and report the result
-    ZETCD_MACHINE   x86_64 or aarch64: use Zig to compile for Linux on that architecture, with glibc 2.28 or newer
+    ZETCD_COMPILE       1: fail if compilation is not possible; 0: do not compile; unset: try and report the result
+    ZETCD_MACHINE       x86_64 or aarch64: use Zig to compile for Linux on that architecture, with glibc 2.28 or newer
+    ZETCD_LIBRARIES     a directory that keeps libraries for later builds; only `make wheel` sets it
 """
 
 from __future__ import annotations
 
 import contextlib
+import hashlib
 import os
 import re
 import runpy
@@ -21,14 +23,19 @@ import sys
 import sysconfig
 import tempfile
 from collections.abc import Iterator, Sequence
-from functools import cached_property
+from functools import cached_property, partial
 from importlib.resources import files
 from pathlib import Path
-from typing import Any, Final
+from typing import TYPE_CHECKING, Any, Final
 
 from grpc_tools import protoc
 from hatchling.builders.hooks.plugin.interface import BuildHookInterface
 from hatchling.metadata.plugin.interface import MetadataHookInterface
+
+if TYPE_CHECKING:
+    from setuptools import Extension
+
+    from tools.release.library_cache import LibraryCache
 
 #: The directory of the etcd API's .proto files, relative to the repository root.
 PROTO_FOLDER: Final = Path("zetcd/gateway/etcd/proto")
@@ -44,6 +51,8 @@ _OPTIMISATION: Final = "1"
 #: wrap, omit debug information, disable the assertions in Python's headers (but not ours), and allow direct calls
 #: within a library.
 _C_FLAGS: Final = "-fwrapv -g0 -DNDEBUG -fvisibility=hidden"
+#: The most compilers that run at once. Each needs up to about 600 MB.
+_MAX_COMPILERS: Final = 4
 
 
 class Description(MetadataHookInterface):
@@ -91,8 +100,11 @@ class CustomBuildHook(BuildHookInterface[Any]):
         if version == "editable":
             return
         # Include the manual, because messages refer to its pages and `zetcd manual` displays them.
-        for page in root.glob("docs/*.md"):
-            build_data["force_include"][str(page)] = f"zetcd/docs/{page.name}"
+        for page in root.glob("docs/**/*.md"):
+            build_data["force_include"][str(page)] = f"zetcd/{page.relative_to(root)}"
+        recipe = Path(self._scratch.name, "recipe")
+        recipe.write_text(_recipe_hash(root))
+        build_data["extra_metadata"][str(recipe)] = recipe.name
         reason = obstacle() or self._compile(root, build_data)
         if not reason:
             _say("the busiest modules are compiled")
@@ -105,10 +117,9 @@ class CustomBuildHook(BuildHookInterface[Any]):
         """Add the compiled modules to the wheel. Return an error message, or an empty string on success."""
         sources = chosen(root, self.config["compile"], self.config["compile-except"])
         target, machine = Path(self._scratch.name), _machine()
-        _say("compiling the busiest modules, which takes some minutes; ZETCD_COMPILE=0 skips it")
         try:
             tagging = {"tag": _use_zig(machine, target)} if machine else {"infer_tag": True}
-            libraries = compile_modules(root, target, sources)
+            libraries = compile_modules(root, target, sources, self.config["compile-groups"])
         except (Exception, SystemExit) as error:  # noqa: BLE001 - the sources work whatever failed
             return f"compiling failed with {error!r}; pip --verbose shows the details"
         for library in libraries:
@@ -119,6 +130,14 @@ class CustomBuildHook(BuildHookInterface[Any]):
     def finalize(self, version: str, build_data: dict[str, Any], artifact_path: str) -> None:
         """Remove the 150 MB of intermediate C and object files once the wheel has been built."""
         self._scratch.cleanup()
+
+
+def _recipe_hash(root: Path) -> str:
+    """Identify the flags and the pinned tools, so that `make wheels` does not keep a wheel after they change."""
+    paths = [root / each for each in ("hatch_build.py", "pyproject.toml", "requirements-dev.lock")]
+    flags = [os.environb.get(each, b"") for each in (b"CFLAGS", b"CPPFLAGS", b"LDFLAGS")]
+    parts = [each.read_bytes() for each in paths if each.exists()]
+    return hashlib.sha256(b"\0".join([*parts, *flags])).hexdigest()
 
 
 def obstacle() -> str:
@@ -236,49 +255,90 @@ def _alternatives(pattern: str) -> Iterator[str]:
         yield pattern[: braces.start()] + each + pattern[braces.end() :] if braces else pattern
 
 
-def compile_modules(root: Path, target: Path, sources: Sequence[str]) -> list[Path]:
+def grouped(sources: Sequence[str], folders: Sequence[str]) -> list[tuple[list[str], str | None]]:
+    """Return the sources and the name of each shared library. A source belongs to the deepest folder that has it."""
+    groups: dict[str, list[str]] = {}
+    expanded = [each for pattern in folders for each in _alternatives(pattern)]
+    for source in sources:
+        folder = max((each for each in expanded if source.startswith(f"{each}/")), key=len)
+        groups.setdefault(folder.replace("/", "_"), []).append(source)
+    return [(members, name) for name, members in groups.items()]
+
+
+def compile_modules(
+    root: Path, target: Path, sources: Sequence[str], folders: Sequence[str]
+) -> list[Path]:
     """Compile ``sources`` into ``target``/lib, and return the paths of the per-module and shared libraries.
 
     Raises:
         SystemExit: mypyc failed. It has already printed the details.
         setuptools.errors.CompileError: there is no C compiler, or Python's headers are missing.
     """
-    # Import lazily, so that builds without compiled modules do not require mypyc.
+    os.environ["CFLAGS"] = f"{os.environ.get('CFLAGS', '')} {_C_FLAGS}".strip()
+    cache = _open_cache(root, target / "lib")
+    with contextlib.chdir(root):  # so that mypy finds its configuration and zetcd's packages
+        _build(_c_extensions(), target, cache)
+        if cache is None:
+            _build(_translate(sources, folders, target), target, None)
+        else:
+            key = cache.build_key()
+            if not cache.restore_build(key):
+                _build(_translate(sources, folders, target), target, cache)
+            cache.save_build(key)
+    return sorted((target / "lib").rglob("*.so"))
+
+
+def _open_cache(root: Path, libraries: Path) -> LibraryCache | None:
+    """Return the cache that ``ZETCD_LIBRARIES`` names. The portable wheels of a release never use one."""
+    folder = os.environ.get("ZETCD_LIBRARIES")
+    if not folder or _machine():
+        return None
+    script = runpy.run_path(str(root / "tools/release/library_cache.py"))
+    return script["LibraryCache"](Path(folder).absolute(), root, libraries)
+
+
+def _c_extensions() -> list[Extension]:
+    # Import lazily, here and below, so that builds without compiled modules need neither setuptools nor mypyc.
+    from setuptools import Extension
+
+    return [
+        Extension(
+            f"{EXTENSION_FOLDER}/{name}".replace("/", "."),
+            [f"{EXTENSION_FOLDER}/{each}" for each in files_in_c],
+            libraries=["dl", "pthread"],
+            extra_compile_args=["-O2", "-fvisibility=hidden"],
+        )
+        for name, files_in_c in EXTENSIONS.items()
+    ]
+
+
+def _translate(sources: Sequence[str], folders: Sequence[str], target: Path) -> list[Extension]:
+    """Translate all ``sources`` to C, and return the extensions to build from it."""
     from mypyc.build import mypycify
-    from setuptools import Distribution, Extension
+
+    _say("compiling the busiest modules, which can take some minutes; ZETCD_COMPILE=0 skips it")
+    return mypycify(
+        [f"--cache-dir={target / 'types'}", *sources],
+        opt_level=_OPTIMISATION,
+        debug_level="0",
+        separate=grouped(sources, folders),
+        target_dir=str(target / "c"),
+    )
+
+
+def _build(extensions: list[Extension], target: Path, cache: LibraryCache | None) -> None:
+    """Compile ``extensions`` into ``target``/lib on all cores, starting with the largest."""
+    from setuptools import Distribution
     from setuptools.command.build_ext import build_ext
 
-    before = Path.cwd()
-    os.chdir(root)  # so that mypy finds its configuration and zetcd's packages
-    try:
-        gateways = [each for each in sources if each.startswith("zetcd/gateway/")]
-        others = [each for each in sources if each not in gateways]
-        extensions = mypycify(
-            [f"--cache-dir={target / 'types'}", *sources],
-            opt_level=_OPTIMISATION,
-            debug_level="0",
-            # Split the modules into two groups of similar size so that they can be compiled on two cores.
-            separate=[(gateways, "zetcd_gateways"), (others, "zetcd_others")],
-            target_dir=str(target / "c"),
-        )
-        extensions.extend(
-            Extension(
-                f"{EXTENSION_FOLDER}/{name}".replace("/", "."),
-                [f"{EXTENSION_FOLDER}/{each}" for each in files_in_c],
-                libraries=["dl", "pthread"],
-                extra_compile_args=["-O2", "-fvisibility=hidden"],
-            )
-            for name, files_in_c in EXTENSIONS.items()
-        )
-        os.environ["CFLAGS"] = f"{os.environ.get('CFLAGS', '')} {_C_FLAGS}".strip()
-        command = build_ext(Distribution({"name": "zetcd", "ext_modules": extensions}))
-        command.build_lib, command.build_temp = str(target / "lib"), str(target / "temp")
-        command.parallel = True
-        command.ensure_finalized()
-        command.run()
-    finally:
-        os.chdir(before)
-    return sorted((target / "lib").rglob("*.so"))
+    extensions.sort(key=lambda each: -sum(map(os.path.getsize, each.sources)))
+    command = build_ext(Distribution({"name": "zetcd", "ext_modules": extensions}))
+    command.build_lib, command.build_temp = str(target / "lib"), str(target / "temp")
+    command.parallel, command.force = min(len(os.sched_getaffinity(0)), _MAX_COMPILERS), True
+    if cache is not None:
+        command.build_extension = partial(cache.build_library, command)
+    command.ensure_finalized()
+    command.run()
 
 
 if __name__ == "__main__":

@@ -1,6 +1,6 @@
 """Checks whether compiled wheels contain this checkout's code, console, manual and metadata.
 
-Compiling takes minutes, so `make wheel` and `make wheels` keep a wheel that passes. File times cannot decide this,
+Compiling takes minutes, so `make wheels` keeps a wheel that passes. File times cannot decide this,
 because they do not show a deleted file and do not survive a download.
 
     python -m tools.release.wheels WHEEL...     exits with 1 if a wheel is missing or outdated

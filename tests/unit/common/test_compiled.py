@@ -1,4 +1,4 @@
-"""Tests for the restrictions on compiled modules (see docs/decisions/0090-compiled-wheels.md).
+"""Tests for the restrictions on compiled modules (see docs/internals/build.md).
 
 Use `make test-compiled` to test the compiled code itself.
 """
@@ -55,6 +55,7 @@ def is_protocol(kind: type) -> bool:
     return bool(getattr(kind, "_is_protocol", False))
 
 
+@pytest.mark.slow
 def test_no_interpreted_class_inherits_from_a_compiled_one() -> None:
     """Such a class can be defined, but it raises TypeError when it is first instantiated."""
     compiled = compiled_modules()
@@ -113,6 +114,7 @@ def build_wheel(folder: Path, **environment: str) -> subprocess.CompletedProcess
     )
 
 
+@pytest.mark.slow
 def test_without_a_compiler_the_wheel_has_the_sources_and_says_why(checkout: Path) -> None:
     built = build_wheel(checkout, CC="no-such-cc")
     assert built.returncode == 0, built.stderr
@@ -122,8 +124,11 @@ def test_without_a_compiler_the_wheel_has_the_sources_and_says_why(checkout: Pat
     with zipfile.ZipFile(wheel) as archive:
         assert "zetcd/gateway/etcd/proto/rpc_pb2.py" in archive.namelist()
         assert "zetcd/docs/troubleshooting.md" in archive.namelist()
+        pages = {f"zetcd/{each.relative_to(ROOT)}" for each in ROOT.glob("docs/**/*.md")}
+        assert pages < set(archive.namelist())
 
 
+@pytest.mark.slow
 def test_a_wheel_that_must_be_compiled_is_not_built_without_a_compiler(checkout: Path) -> None:
     built = build_wheel(checkout, CC="no-such-cc", ZETCD_COMPILE="1")
     assert mentions(built.stderr, "ZETCD_COMPILE", "no-such-cc", "missing")

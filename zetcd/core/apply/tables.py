@@ -45,7 +45,7 @@ _CLUSTER_SCHEMA_VERSIONS: Final = {3: 5, 4: 6}
 
 _CONF_STATE_KEY: Final = b"conf_state"
 #: The META key that identifies the store's cluster and member.
-IDENTITY_KEY: Final = b"identity"
+IDENTITY_KEY: Final[bytes] = b"identity"
 _LEASE: Final = struct.Struct(">QQ")
 #: Lease flags. The flags byte and the owner are appended to the lease record, unless both are empty.
 _ENDS_WITH_KEYS: Final = 1
@@ -55,7 +55,7 @@ _MEMBER_KEY: Final = struct.Struct(">Q")
 REMOVED_PREFIX: Final = b"removed/"
 _REMOVED_STOP: Final = b"removed0"
 #: Prefix of the META keys that store each member's capabilities as text. Version 0.1.0 never writes these keys.
-LOG_VERSION_PREFIX: Final = b"log_version/"
+LOG_VERSION_PREFIX: Final[bytes] = b"log_version/"
 _LOG_VERSION_STOP: Final = b"log_version0"
 #: The META key for the cluster version. It has the same form as the log version key of a member with id 0, so release
 #: 0.3.0 ignores it during checks and drops it during a restore.
