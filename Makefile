@@ -1,4 +1,4 @@
-# Developers and CI use the same targets. Run `make` without arguments to list them.
+# Developers and CI use the same targets. `make` lists the everyday ones, and `make help-all` all of them.
 # Nothing is installed outside .venv, except Debian's python3-venv when it is missing and we are root.
 
 SHELL := /bin/bash
@@ -6,6 +6,8 @@ SHELL := /bin/bash
 .ONESHELL:
 .DELETE_ON_ERROR:
 MAKEFLAGS += --no-builtin-rules
+# Test targets share ports and builds, so they cannot run at the same time.
+.NOTPARALLEL:
 # Tests start thousands of interpreters. Without cached bytecode, each compiles the sources again.
 unexport PYTHONDONTWRITEBYTECODE
 
@@ -68,8 +70,8 @@ NEWEST_TESTS := $(LOWEST_TESTS) tests/unit/client tests/unit/test_supervisor.py 
 COMPILED := PYTHONSAFEPATH=1 PYTHONPATH="$(CURDIR)/$(RELEASE):$(CURDIR)"
 # Tests of real processes run the compiled wheel, which users install. ZETCD_COMPILE=0 selects the sources instead.
 BUILD := $(if $(filter 0,$(ZETCD_COMPILE)),,$(RELEASE)/.stamp)
-# The manual's tests run `make wheel`. Run it first, so that it does not replace a build that tests are using.
-CURRENT_BUILD := $(if $(BUILD),wheel)
+# The libraries of earlier builds, which all clones share. Only the wheel for this machine uses them.
+ZETCD_BUILD_CACHE ?= $(or $(XDG_CACHE_HOME),$(HOME)/.cache)/zetcd/libraries
 BUILD_PYTHON := env $(if $(BUILD),$(COMPILED) ZETCD_IS_COMPILED=1) $(BIN)/python
 # Benchmarks choose their build in the same way, but fall back to the sources if the wheel cannot be compiled.
 PREFER_COMPILED = $(if $(BUILD),$(MAKE) --silent $(BUILD) || { rm -rf $(RELEASE); $(SAY_SOURCES); },$(SAY_SOURCES))
@@ -77,9 +79,9 @@ SAY_SOURCES := echo "zetcd: measuring the uncompiled sources, which use up to tw
 RUN_BENCH := env $(if $(BUILD),$(COMPILED)) $(BIN)/python -m bench
 SWEEP_KIND = $(or $(filter fsync,$(SWEEP)),sweep)
 RUN_TESTS := $(BUILD_PYTHON) -m pytest -o pythonpath=
-# Runs the tests that a marker expression selects. The models patch classes, so they need the sources.
-run_tier = $(RUN_TESTS) -n $(or $(JOBS),3) -m "$(1) and not interpreted" $(PYTEST) $(MAY_SELECT_NONE); \
-  $(BIN)/python -m pytest -n $(or $(JOBS),3) -m "$(1) and interpreted" $(PYTEST) $(MAY_SELECT_NONE)
+# Each of these runs its share of the tests that a marker expression selects. tests/tiers.py decides which need the sources.
+on_wheel = $(RUN_TESTS) -n $(or $(JOBS),3) -m "$(1) and not interpreted" $(PYTEST) $(MAY_SELECT_NONE)
+on_sources = $(BIN)/python -m pytest -n $(or $(JOBS),3) -m "$(1) and interpreted" $(PYTEST) $(MAY_SELECT_NONE)
 MAY_SELECT_NONE = $(if $(PYTEST),|| [ $$? = 5 ])
 RUN_SUITE := $(BUILD_PYTHON) -m tests.crashes
 APISERVER ?= $(CURDIR)/build/apiserver/bin/kube-apiserver
@@ -89,7 +91,7 @@ NEED_HELM = export PATH="$$PATH:$(CURDIR)/build/helm/bin"; type helm shellcheck 
 # The one list of long suites. `make test-long` runs them in order, and the nightly workflow gives each a job.
 # An entry is a target, optionally followed by a colon and one variable.
 LONG_SUITES := test-overlapping test-properties test-races mutants search fuzz fuzz-pipes
-LONG_SUITES += sim sim:MILD=1 sim:UPGRADE=1 sim:MEETING=1 sim:REPAIR=1 sim:STALL=1 sim-operator
+LONG_SUITES += sim sim:MILD=1 sim:UPGRADE=1 sim:MEETING=1 sim:REPAIR=1 sim:STALL=1 sim:ELECTION=1 sim-operator
 LONG_SUITES += robustness damage disk-faults layouts lifecycle cutovers failovers
 LONG_SUITES += test-setup test-recovery setup-sequences disasters test-sources test-load test-frameworks test-s3 clients test-install
 LONG_SUITES += test-compose test-vm test-kubernetes
@@ -102,9 +104,16 @@ first_seed = $(or $(SEED),$(FIRST_SEED))
 seeds = --seed $(or $(first_seed),$(2),1) --count $(or $(COUNT),$(if $(SEED),1,$(1)))
 CODE   := hatch_build.py zetcd tests tools protocol clients examples $(if $(wildcard bench/*.py),bench)
 
-.PHONY: help
+EVERYDAY := run wheel docs clean verify fix generate test test-all sim robustness bench
+list_targets = sed -nE $(2) -e 's/^($(1)):.*\#\# /  \1\t/p' $(MAKEFILE_LIST) | expand -t 22
+
+.PHONY: help help-all
 help:
-	@sed -nE -e 's/^##@ (.*)/\n\1/p' -e 's/^([a-z0-9-]+):.*## /  \1\t/p' $(MAKEFILE_LIST) | expand -t 20
+	@$(call list_targets,$(subst $() ,|,$(EVERYDAY)))
+	printf '\nTo list the other targets too, run: make help-all\n'
+
+help-all:
+	@$(call list_targets,[a-z0-9-]+,-e 's/^##@ (.*)/\n\1/p')
 
 ##@ Use
 
@@ -113,9 +122,7 @@ run: $(VENV)/.run-stamp ## start a local three-node cluster, run a demo and sugg
 	@exec $(BIN)/zetcd local --nodes $(NODES) $(if $(BASE_PORT),--base-port $(BASE_PORT)) --demo --console edit
 
 .PHONY: wheel
-wheel: $(VENV)/.dev-stamp ## build dist/*.whl with the hot modules compiled, for production and `make bench`
-	@$(BIN)/python -m tools.release.wheels dist/zetcd-$(VERSION)-*.whl || rm -f $(RELEASE)/.stamp
-	$(MAKE) --no-print-directory $(RELEASE)/.stamp
+wheel: $(RELEASE)/.stamp ## build dist/*.whl with the hot modules compiled; only what changed is compiled again (ZETCD_BUILD_CACHE= builds afresh)
 
 .PHONY: wheels
 wheels: $(VENV)/.uv-stamp ## build the missing or outdated portable wheels in dist/all; takes minutes per wheel (PYTHONS=3.13 MACHINES=aarch64)
@@ -234,7 +241,7 @@ verify: $(VENV)/.dev-stamp ## check lint, formatting, types, imports and style w
 	@$(BIN)/ruff check $(CODE)
 	$(BIN)/ruff format --check $(CODE)
 	$(BIN)/mypy zetcd
-	$(BIN)/mypy clients/python
+	$(BIN)/mypy --cache-dir=.mypy_cache/client clients/python
 	$(BIN)/lint-imports --no-cache
 	$(BIN)/python -m pytest -q tests/tidy/test_tidy.py tests/tidy/test_client_types.py
 
@@ -266,27 +273,30 @@ lock: $(VENV)/.dev-stamp ## regenerate the dependency lock files (needs uv in .v
 ##@ Tests
 
 .PHONY: test
-test: $(VENV)/.dev-stamp ## run linters, type checks, non-cluster tests and one scenario per feature; takes about seven minutes (JOBS=1 runs serially)
-	@exec $(BIN)/python -m pytest -n $(or $(JOBS),3) -m "not extended" $(PYTEST)
+test: $(VENV)/.dev-stamp ## run the linters, the type checks, the fast tests and a few real clusters; takes about five minutes (JOBS=1 runs serially)
+	@exec $(BIN)/python -m pytest -n $(or $(JOBS),3) -m "not slow" $(PYTEST)
 
 .PHONY: test-extended
-test-extended: $(VENV)/.dev-stamp $(CURRENT_BUILD) ## run the simulations, and the tests of clusters, clients, releases and the manual on the compiled wheel (ZETCD_COMPILE=0 uses the sources, here and in the long suites)
-	@$(call run_tier,(extended or integration) and not overlapping)
+test-extended: $(VENV)/.dev-stamp $(BUILD) ## run the slow tests: simulations, and clusters, clients, releases and the manual on the compiled wheel (ZETCD_COMPILE=0 uses the sources, here and in the long suites)
+	@$(call on_wheel,(slow or integration) and not overlapping)
+	$(call on_sources,slow and not overlapping)
 
 .PHONY: test-overlapping
-test-overlapping: $(VENV)/.dev-stamp $(CURRENT_BUILD) ## run the long tests that CI skips because they overlap with other tests (part of `make test-long`)
-	@$(call run_tier,overlapping)
+test-overlapping: $(VENV)/.dev-stamp $(BUILD) ## run the long tests that CI skips because they overlap with other tests (part of `make test-long`)
+	@$(call on_wheel,overlapping)
+	$(call on_sources,overlapping)
 
 .PHONY: test-compiled
-test-compiled: $(VENV)/.dev-stamp $(RELEASE)/.stamp ## run the unit tests of the compiled modules against the wheel (part of `make test-all`)
-	@$(COMPILED) ZETCD_IS_COMPILED=1 $(BIN)/python -m pytest -n $(or $(JOBS),3) -o pythonpath= -m "not interpreted and not overlapping" \
-	  tests/unit/common/test_compiled.py tests/unit/{actors,api/http2,gateway,runtime} tests/unit/core/{apply,etcd_snapshot,lease,mvcc,raft,wal,watch} tests/datadriven $(PYTEST)
-	$(COMPILED) ZETCD_IS_COMPILED=1 ZETCD_EXTENSION=0 exec $(BIN)/python -m pytest -o pythonpath= -m "not overlapping" \
-	  tests/unit/common/test_compiled.py tests/unit/runtime/{sockets,test_mailbox.py} tests/integration/test_single_node.py $(PYTEST)
+test-compiled: $(VENV)/.dev-stamp $(RELEASE)/.stamp ## repeat the fast unit tests of the compiled modules on the wheel (part of `make test-all`)
+	@$(COMPILED) ZETCD_IS_COMPILED=1 $(BIN)/python -m pytest -n $(or $(JOBS),3) -o pythonpath= -m "not $(if $(PYTEST),overlapping,slow) and not interpreted" \
+	  $$($(BIN)/python -c 'from tests import tiers; print(*tiers.COMPILED_UNITS)') $(PYTEST) $(MAY_SELECT_NONE)
+	$(COMPILED) ZETCD_IS_COMPILED=1 ZETCD_EXTENSION=0 $(BIN)/python -m pytest -n $(or $(JOBS),3) -o pythonpath= -m "not overlapping" \
+	  tests/unit/common/test_compiled.py::test_the_modules_are_what_the_environment_says_that_they_are \
+	  tests/unit/runtime/{sockets,test_mailbox.py} tests/integration/test_single_node.py $(PYTEST) $(MAY_SELECT_NONE)
 
 .PHONY: test-lowest
 test-lowest: $(LOWEST)/.stamp ## run a selection of the tests with the lowest declared version of every dependency (part of `make test-all`)
-	@PYTHONPATH="$(CURDIR)" exec $(LOWEST)/bin/python -m pytest $(LOWEST_TESTS) $(PYTEST)
+	@PYTHONPATH="$(CURDIR)" exec $(LOWEST)/bin/python -m pytest -n $(or $(JOBS),3) $(LOWEST_TESTS) $(PYTEST)
 
 .PHONY: test-newest
 test-newest: $(NEWEST)/.stamp ## run a selection of the tests on the newest Python (part of `make test-all`; micromamba installs it if needed)
@@ -295,15 +305,11 @@ test-newest: $(NEWEST)/.stamp ## run a selection of the tests on the newest Pyth
 .PHONY: test-rest
 test-rest: $(VENV)/.dev-stamp $(VENV)/.docs-stamp ## run what CI runs after `make test`
 	@trap wait EXIT
-	# Compiling leaves a core idle for minutes, so the targets that need no wheel run meanwhile.
-	$(MAKE) --no-print-directory wheel &
-	$(MAKE) --no-print-directory test-lowest
-	$(MAKE) --no-print-directory test-newest
-	$(MAKE) --no-print-directory charts
-	$(MAKE) --no-print-directory docs
+	# The builds start no member, so they can use the cores that installations and tests leave idle.
+	$(MAKE) --no-print-directory wheel docs &
+	$(MAKE) --no-print-directory test-lowest test-newest charts
 	wait $$!
-	$(MAKE) --no-print-directory test-extended
-	$(MAKE) --no-print-directory test-compiled
+	$(MAKE) --no-print-directory --old-file $(RELEASE)/.stamp test-compiled test-extended
 
 .PHONY: test-all
 test-all: ## run everything that CI runs, in about an hour
@@ -336,9 +342,10 @@ fresh: ## run the README's commands on clean Debian systems, as root (DEBIAN=tri
 ##@ Faults and models
 
 .PHONY: sim
-sim: $(VENV)/.dev-stamp ## run simulated clusters (SEED=n replays one, COUNT=n runs n seeds, MILD=1, UPGRADE=1, MEETING=1, REPAIR=1, STALL=1)
+sim: $(VENV)/.dev-stamp ## run simulated clusters (SEED=n replays one, COUNT=n runs n seeds, MILD=1, UPGRADE=1, MEETING=1, REPAIR=1, STALL=1, ELECTION=1)
 	@exec $(BIN)/python -m tests.simulation $(call seeds,100,2001) $(if $(MILD),--mild) \
-	  $(if $(UPGRADE),--upgrade) $(if $(MEETING),--meeting) $(if $(REPAIR),--repair) $(if $(STALL),--stall) $(if $(STORY),--story $(STORY))
+	  $(if $(UPGRADE),--upgrade) $(if $(MEETING),--meeting) $(if $(REPAIR),--repair) $(if $(STALL),--stall) \
+	  $(if $(ELECTION),--election) $(if $(STORY),--story $(STORY))
 
 .PHONY: sim-operator
 sim-operator: $(VENV)/.dev-stamp ## run the operator's rules against random faults (SEED=n replays one, COUNT=n runs n seeds)
@@ -473,7 +480,7 @@ console-pictures: $(VENV)/.dev-stamp ## save screenshots of every console page i
 charts: $(VENV)/.dev-stamp ## check the Helm charts, shell scripts and the CI workflow (part of `make test-all`; micromamba installs the tools)
 	@$(NEED_HELM)
 	actionlint .github/workflows/*.yml
-	exec $(BIN)/python -m pytest -m charts tests/charts $(PYTEST)
+	exec $(BIN)/python -m pytest -n $(or $(JOBS),3) -m charts tests/charts $(PYTEST)
 
 .PHONY: test-compose
 test-compose: $(VENV)/.dev-stamp ## run Compose services and Patroni on the built image with containerd, as root
@@ -500,7 +507,7 @@ check-compiler:
 	@command -v cc >/dev/null || { echo "zetcd: delaying fsync needs a C compiler; as root: apt install gcc python3-dev" >&2; exit 1; }
 
 .PHONY: bench-sweep
-bench-sweep: $(if $(filter fsync,$(SWEEP)),check-compiler) $(VENV)/.bench-stamp ## measure slow disks: SWEEP=fsync plots throughput against fsync latency in three minutes; as root, the default also stalls devices (SWEEP=--help)
+bench-sweep: $(if $(filter fsync,$(SWEEP)),check-compiler) $(VENV)/.bench-stamp ## measure slow disks: SWEEP=fsync plots throughput against fsync latency in five minutes; as root, the default also stalls devices (SWEEP=--help)
 	@$(BIN)/python -m bench check $(SWEEP_KIND)
 	$(PREFER_COMPILED)
 	exec $(RUN_BENCH) $(SWEEP_KIND) $(filter-out fsync,$(SWEEP))
@@ -541,6 +548,7 @@ soak: $(VENV)/.bench-stamp ## run a real kube-apiserver, clients and faults for 
 
 # --- Setup. These rules are idempotent, and run again when a stamp file is older than its inputs. ---
 # The lock files are complete. Without --no-deps, Debian 12's pip can ignore the pin for a package with extras.
+# Most modules of the development tools are never imported, so --no-compile leaves their bytecode to Python.
 
 $(VENV)/.run-stamp: requirements.lock pyproject.toml hatch_build.py $(wildcard zetcd/gateway/etcd/proto/*.proto) | $(BIN)/python
 	@echo "zetcd: installing what it needs to run into $(VENV)"
@@ -550,7 +558,7 @@ $(VENV)/.run-stamp: requirements.lock pyproject.toml hatch_build.py $(wildcard z
 
 $(VENV)/.dev-stamp: requirements-dev.lock $(VENV)/.run-stamp
 	@echo "zetcd: installing what its tests need into $(VENV)"
-	$(PIP) install --no-deps --require-hashes --requirement requirements-dev.lock
+	$(PIP) install --no-compile --no-deps --require-hashes --requirement requirements-dev.lock
 	touch $@
 
 $(VENV)/.bench-stamp: requirements-bench.lock $(VENV)/.run-stamp
@@ -565,7 +573,7 @@ $(VENV)/.frameworks-stamp: requirements-frameworks.lock $(VENV)/.dev-stamp
 
 $(VENV)/.docs-stamp: requirements-docs.lock $(VENV)/.run-stamp
 	@echo "zetcd: installing what its site needs into $(VENV)"
-	$(PIP) install --no-deps --require-hashes --requirement requirements-docs.lock
+	$(PIP) install --no-compile --no-deps --require-hashes --requirement requirements-docs.lock
 	touch $@
 
 $(VENV)/.uv-stamp: $(VENV)/.run-stamp
@@ -580,7 +588,7 @@ $(LOWEST)/.stamp: pyproject.toml requirements-dev.lock | $(VENV)/.run-stamp
 	if python3.11 -c 'import ensurepip' 2>/dev/null; then python=python3.11; fi
 	$$python -m venv --clear $(LOWEST)
 	$(BIN)/python tools/lowest.py > $(LOWEST)/requirements.txt
-	$(LOWEST)/bin/python -m pip --disable-pip-version-check --quiet install --only-binary :all: --requirement $(LOWEST)/requirements.txt
+	$(LOWEST)/bin/python -m pip --disable-pip-version-check --quiet install --no-compile --only-binary :all: --requirement $(LOWEST)/requirements.txt
 	touch $@
 
 $(NEWEST)/.stamp: requirements-dev.lock | $(VENV)/.run-stamp
@@ -591,10 +599,13 @@ $(NEWEST)/.stamp: requirements-dev.lock | $(VENV)/.run-stamp
 	  [ -x "$$python" ] || micromamba create -y -q -p "$(CURDIR)/build/python" -c conda-forge python=$(NEWEST_PYTHON)
 	fi
 	"$$python" -m venv --clear $(NEWEST)
-	$(NEWEST)/bin/python -m pip --disable-pip-version-check --quiet install --no-deps --require-hashes --requirement requirements-dev.lock
+	$(NEWEST)/bin/python -m pip --disable-pip-version-check --quiet install --no-compile --no-deps --require-hashes --requirement requirements-dev.lock
 	touch $@
 
-$(RELEASE)/.stamp: $(VENV)/.dev-stamp $(shell find zetcd -type f -not -name '*.pyc' -not -name '*_pb2.py*')
+# File times show neither a deleted file nor a change of flags or tools, so this rule always runs. With the cache, it
+# takes seconds. It leaves an identical build in place, because running tests may be using that build.
+.PHONY: $(RELEASE)/.stamp
+$(RELEASE)/.stamp: $(VENV)/.dev-stamp
 	@headers="import os, sysconfig, sys; sys.exit(not os.path.exists(sysconfig.get_path('include') + '/Python.h'))"
 	if ! command -v cc >/dev/null || ! $(BIN)/python -c "$$headers"; then
 	  if [ "$$(id -u)" = 0 ] && command -v apt-get >/dev/null; then
@@ -606,14 +617,19 @@ $(RELEASE)/.stamp: $(VENV)/.dev-stamp $(shell find zetcd -type f -not -name '*.p
 	    exit 1
 	  fi
 	fi
-	echo "zetcd: compiling the wheel, which takes about five minutes; with ZETCD_COMPILE=0, tests and benchmarks use the sources"
-	rm -rf $(RELEASE) build/wheel
-	ZETCD_COMPILE=1 $(PIP) wheel --no-deps --no-build-isolation --wheel-dir build/wheel .
-	$(BIN)/python -m zipfile -e build/wheel/*.whl $(RELEASE)
-	mkdir -p dist
+	mkdir -p build dist
+	built=$$(mktemp -d build/wheel.XXXXXX)
+	trap 'rm -rf "$$built"' EXIT
+	env -u PYTHONPATH PYTHONHASHSEED=0 ZETCD_COMPILE=1 ZETCD_LIBRARIES="$(ZETCD_BUILD_CACHE)" \
+	  $(BIN)/python -m hatchling build --target wheel --directory "$$built" 2>&1 | sed -u "/^build.wheel/d; /warning: Treating generator/d"
+	if [ ! -e $@ ] || ! diff -rq "$$built" build/wheel >/dev/null 2>&1; then
+	  rm -rf $@ $(RELEASE) build/wheel
+	  install -D -m 644 -t build/wheel "$$built"/*.whl
+	  $(BIN)/python -m zipfile -e build/wheel/*.whl $(RELEASE)
+	  touch $@
+	fi
 	rm -f dist/*.whl
 	cp build/wheel/*.whl dist/
-	touch $@
 
 $(BIN)/python:
 	@python=

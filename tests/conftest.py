@@ -2,8 +2,11 @@
 
 from __future__ import annotations
 
+import gc
 import os
+import sys
 from collections.abc import Iterator
+from pathlib import Path
 
 import pytest
 from hypothesis import HealthCheck, settings
@@ -11,6 +14,7 @@ from xdist.remote import Producer  # type: ignore[import-untyped]
 from xdist.scheduler import LoadScopeScheduling  # type: ignore[import-untyped]
 
 from tests import crashes, skips, tiers
+from tests.durations import FileDurations
 from zetcd.runtime.lmdb.memory_directory import remove_orphans
 
 # The helper modules of these suites contain assertions, which should also show their values when they fail.
@@ -25,7 +29,12 @@ settings.load_profile(os.environ.get("HYPOTHESIS_PROFILE", "dev"))
 
 
 def pytest_configure(config: pytest.Config) -> None:
-    """Let ``--hypothesis-seed`` override the fixed examples that Hypothesis uses when ``CI`` is set."""
+    """Apply the options and variables that change the whole run."""
+    if _TUNES_GC:
+        gc.set_threshold(_GC_ALLOCATIONS)
+    if os.environ.get("ZETCD_DURATIONS"):
+        config.pluginmanager.register(FileDurations())
+    # Let the seed override the fixed examples that Hypothesis uses when ``CI`` is set.
     if config.getoption("hypothesis_seed") is not None:
         settings.register_profile("seeded", settings(), derandomize=False)
         settings.load_profile("seeded")
@@ -45,6 +54,10 @@ _ONLY_IF_ASKED = {
 }
 #: The default timeout for tests that use real processes. It is only meant to catch hung tests.
 _INTEGRATION_SECONDS = 300
+#: The allocations between two garbage collections. With Python's default, collections take a tenth of the time.
+_GC_ALLOCATIONS = 20_000
+#: `make test-newest` checks zetcd with the new collector as users have it.
+_TUNES_GC = sys.version_info < (3, 14)
 
 
 def pytest_addoption(parser: pytest.Parser) -> None:
@@ -54,9 +67,23 @@ def pytest_addoption(parser: pytest.Parser) -> None:
     group.addoption("--seed", type=int, default=None, help="seed of the simulation to replay")
 
 
+def pytest_ignore_collect(collection_path: Path, config: pytest.Config) -> bool | None:
+    """Spare `make test` the import of files that have only slow tests."""
+    if config.option.markexpr != "not slow":
+        return None
+    return tiers.has_only_slow_tests(os.path.relpath(collection_path, config.rootpath)) or None
+
+
+def pytest_collection_finish() -> None:
+    """Exempt the collected tests and their modules from garbage collection, since they live until the end."""
+    if _TUNES_GC:
+        gc.collect()
+        gc.freeze()
+
+
 @pytest.hookimpl(tryfirst=True)
 def pytest_collection_modifyitems(config: pytest.Config, items: list[pytest.Item]) -> None:
-    """Mark the extended tests before ``-m`` is applied, and put the test suites in order.
+    """Mark the tests with their tiers before ``-m`` is applied, and put the test suites in order.
 
     Tests that require a lengthy build, Helm or a Kubernetes cluster are deselected unless ``-m`` requests them.
     """
@@ -66,9 +93,9 @@ def pytest_collection_modifyitems(config: pytest.Config, items: list[pytest.Item
             config.hook.pytest_deselected(items=left_out)
             items[:] = [item for item in items if not item.get_closest_marker(marker)]
     for item in items:
-        if tiers.is_extended(item.nodeid, is_slow=item.get_closest_marker("slow") is not None):
-            item.add_marker("extended")
-        if tiers.suite_of(item.nodeid) in tiers.MODEL_SUITES:
+        if tiers.is_slow(item.nodeid):
+            item.add_marker("slow")
+        if tiers.needs_sources(item.nodeid) and not item.get_closest_marker("integration"):
             item.add_marker("interpreted")
         if item.nodeid.startswith(tuple(tiers.OVERLAPPING)):
             item.add_marker("overlapping")

@@ -1,8 +1,8 @@
 """Decides which tests `make test` runs, and which tests must share a worker.
 
-`make test` runs the `STORIES` and the suites that need no cluster, except for tests marked ``slow``. All other tests
-are marked ``extended`` and are run by `make test-extended`, unless they are listed in `OVERLAPPING`.
-That target uses the compiled wheel, and also repeats the stories on it.
+`make test` runs every test that is not marked ``slow``. In the `QUICK_SUITES`, a test that takes more than about half
+a second carries that mark itself. In the other suites, every test gets it, except for the `STORIES`.
+`make test-extended` runs the slow tests, unless they are listed in `OVERLAPPING`, and repeats the stories on the wheel.
 """
 
 from __future__ import annotations
@@ -10,6 +10,16 @@ from __future__ import annotations
 QUICK_SUITES = ("tidy", "unit", "datadriven", "property", "fuzz")
 #: These suites start no process and patch classes, so they always run the sources.
 MODEL_SUITES = ("simulation", "search")
+#: The tests of the compiled modules. The rest of the quick suites runs only on the sources.
+COMPILED_UNITS = (
+    "tests/datadriven/",
+    "tests/unit/common/test_compiled.py",
+    *(f"tests/unit/{each}/" for each in ("actors", "api/http2", "gateway", "runtime")),
+    *(
+        f"tests/unit/core/{each}/"
+        for each in ("apply", "etcd_snapshot", "lease", "mvcc", "raft", "wal", "watch")
+    ),
+)
 #: Run the fast suites first to catch mistakes early. The longest groups come next, so that all workers finish at about
 #: the same time.
 _ORDER = (
@@ -25,44 +35,18 @@ _ORDER = (
 )
 
 _REAL = "tests/integration"
-#: One test per feature that uses real processes, requires only Python, and does not need root privileges.
+#: The tests of whole clusters that `make test` runs. They need only Python, and no root privileges.
 STORIES = {
     "one member": f"{_REAL}/test_single_node.py::test_the_api_end_to_end",
     "failover": f"{_REAL}/test_cluster_faults.py::test_sigterm_of_the_leader_hands_leadership_over",
     "durability": f"{_REAL}/test_cluster_faults.py::test_all_nodes_killed_at_once_keep_what_was_acknowledged",
     "slow disks": f"{_REAL}/test_slow_disk.py::test_a_leader_with_a_slow_disk_commits_through_its_followers",
     "watches": f"{_REAL}/test_watch_lease.py::test_a_watch_from_the_past_and_one_from_now_see_the_same",
-    "fence": f"{_REAL}/test_fence.py::test_a_put_that_timed_out_does_not_overwrite_a_later_one",
     "leases": f"{_REAL}/test_watch_lease.py::test_a_lease_expires_everywhere_and_never_early",
-    "large deletions": f"{_REAL}/test_large_requests.py::test_a_large_deletion_costs_no_process_and_no_leadership",
-    "large reads": f"{_REAL}/test_large_reads.py::test_sorted_reads_transactions_and_the_keys_of_a_lease_come_whole",
-    "members": f"{_REAL}/test_membership.py::test_a_dead_member_is_replaced",
-    "health": f"{_REAL}/test_health.py::test_the_verdict_follows_failures_down_to_a_lost_quorum_with_users_on",
-    "lost disks": f"{_REAL}/test_lost_disks.py::test_an_empty_member_does_not_outvote_what_was_acknowledged",
-    "histories": f"{_REAL}/test_histories.py::test_a_second_founding_stops_at_the_first_contact_until_a_person_decides",
-    "catching up": f"{_REAL}/test_snapshot_transfer.py::test_a_follower_that_got_a_snapshot_restarts_from_it",
-    "quota": f"{_REAL}/test_maintenance.py::test_a_full_store_refuses_until_there_is_room_and_somebody_disarms_it",
-    "runbooks": f"{_REAL}/test_runbooks.py::test_a_restore_by_exchanging_member_is_refused_until_it_is_whole",
-    "snapshots": f"{_REAL}/test_etcd_snapshots.py::test_three_members_restore_one_file_and_form_a_cluster",
-    "standby": f"{_REAL}/standby/test_regions.py::test_a_standby_replaces_its_lost_primary_which_stops_when_it_returns",
-    "backups": f"{_REAL}/test_backup.py::test_everything_is_deleted_and_a_revision_before_comes_back",
-    "set-up": f"{_REAL}/test_setup.py::test_the_first_recovery_file_restores_data_and_access_after_a_rotation",
-    "backup commands": f"{_REAL}/test_backup_endpoints.py::test_every_command_works",
-    "divergence": f"{_REAL}/test_divergence.py::test_without_a_majority_the_alarm_stops_writes",
-    "repair": f"{_REAL}/test_repair.py::test_a_single_member_repairs_its_log_while_it_serves",
-    "offline check": f"{_REAL}/test_offline_check.py::test_a_changed_value_is_found_and_named",
-    "users": f"{_REAL}/test_logged_in_clients.py::test_a_client_with_a_password_stays_logged_in",
-    "audit log": f"{_REAL}/test_audit.py::test_who_did_what",
-    "limits": f"{_REAL}/test_audit.py::test_a_call_of_an_election_that_a_limit_refuses",
-    "encrypted disks": f"{_REAL}/test_encryption.py::test_a_running_cluster_is_encrypted_once_all_members_have_the_key",
-    "peer TLS": f"{_REAL}/test_peer_tls.py::test_certificates_that_members_make_themselves",
-    "client TLS": f"{_REAL}/launcher/test_tls.py::test_zetcdctl_checks_and_is_checked",
-    "native keys": f"{_REAL}/test_native_encryption.py::test_zetcdctl_with_keys",
-    "etcd's flags": f"{_REAL}/launcher/test_cluster.py::test_a_cluster_as_in_the_clustering_guide",
     "gRPC": f"{_REAL}/etcd_api/test_kv.py::test_a_transaction_takes_one_branch_and_nests",
     "JSON": f"{_REAL}/etcd_api/test_http.py::test_a_key_goes_in_by_json_and_comes_out_by_grpc",
     "zetcdctl": f"{_REAL}/test_zetcdctl.py::test_put_get_and_del",
-    "simulation": "tests/simulation/test_simulation.py::test_seeds_that_once_failed_pass",
+    "simulation": "tests/simulation/test_simulation.py::test_a_few_seeds_pass",
 }
 
 _ROUND = "tests/robustness/test_rounds.py::test_every_promise_holds_when"
@@ -97,6 +81,7 @@ OVERLAPPING = {
     f"{_MEMORY}::test_a_small_store_leaves_room_for_lists_and_a_backlog[256": (
         f"{_MEMORY}::test_a_small_store_leaves_room_for_lists_and_a_backlog[512"
     ),
+    f"{_MEMORY}::test_a_follower_with_the_minimum": "tests/unit/runtime/lmdb/test_memory_budget.py",
     f"{_MEMORY}::test_a_store_is_in_memory_after_a_snapshot": "tests/unit/actors/apply/test_store_moves.py",
     "tests/manual/test_own_authority.py": "tests/manual/test_manual.py",
     "tests/manual/test_roll_back.py": f"{_UPGRADE}[0.7.0]",
@@ -131,6 +116,7 @@ OVERLAPPING = {
     f"{_ROUND}[SIGSTOP": f"{_REAL}/test_actor_faults.py",
     f"{_ROUND}[SIGSEGV": f"{_REAL}/test_restart_paths.py",
     f"{_ROUND}[snapshot stream": "tests/unit/core/checkpoint/test_receiving.py",
+    f"{_ROUND}[the leader is killed during": f"{_ROUND}[leaders of",
     f"{_ROUND}[EIO": f"{_ROUND}[xfs",
     "tests/robustness/test_cutover.py": f"{_REAL}/standby/test_cutover.py",
     "tests/robustness/test_harness.py::test_a_cluster_that_does_not_sync": "tests/robustness/test_checkers.py",
@@ -159,9 +145,15 @@ OVERLAPPING = {
     f"{_REAL}/standby/test_prepare.py": f"{_REAL}/standby/test_cutover.py",
     f"{_REAL}/standby/test_cutover.py::test_what_is_in_the_way": "tests/unit/standby/test_readiness.py",
     f"{_REAL}/standby/test_regions.py::test_neither_a_rehearsal": "tests/search/test_disaster.py",
-    f"{_REAL}/test_peer_tls.py::test_a_cluster_moves_from_http": STORIES["peer TLS"],
-    f"{_REAL}/test_divergence.py::test_a_leader_that_differs": STORIES["divergence"],
-    f"{_REAL}/test_health.py::test_a_replacement_is_refused": STORIES["members"],
+    f"{_REAL}/test_peer_tls.py::test_a_cluster_moves_from_http": (
+        f"{_REAL}/test_peer_tls.py::test_certificates_that_members_make_themselves"
+    ),
+    f"{_REAL}/test_divergence.py::test_a_leader_that_differs": (
+        f"{_REAL}/test_divergence.py::test_without_a_majority_the_alarm_stops_writes"
+    ),
+    f"{_REAL}/test_health.py::test_a_replacement_is_refused": (
+        f"{_REAL}/test_membership.py::test_a_dead_member_is_replaced"
+    ),
     f"{_REAL}/test_names.py": "tests/unit/runtime/peers/test_member_query.py",
     "tests/differential/test_commands.py": f"{_REAL}/test_zetcdctl.py",
     "tests/protocol/test_late_requests.py::test_all_clients_share": "tests/protocol/test_clients.py",
@@ -182,6 +174,8 @@ _GROUPS = {
     f"{_REAL}/etcd_api/test_kv.py": "etcd API",
     f"{_REAL}/etcd_api/test_http.py": "etcd API",
 }
+#: The tests in these files share nothing, and on one worker they would outlast the rest of their target.
+_SPREAD = ("tests/unit/test_supervisor.py", "tests/fuzz/test_fuzz.py")
 
 
 def suite_of(node_id: str) -> str:
@@ -195,14 +189,28 @@ def position_of(node_id: str) -> int:
     return _ORDER.index(suite) if suite in _ORDER else len(_ORDER)
 
 
-def is_extended(node_id: str, *, is_slow: bool) -> bool:
-    """Return whether a test belongs to `make test-extended`."""
-    if node_id.partition("[")[0] in STORIES.values():
-        return False
-    return is_slow or suite_of(node_id) not in QUICK_SUITES
+def is_slow(node_id: str) -> bool:
+    """Return whether a test is slow even if it has no mark of its own."""
+    return (
+        suite_of(node_id) not in QUICK_SUITES and node_id.partition("[")[0] not in STORIES.values()
+    )
+
+
+def has_only_slow_tests(path: str) -> bool:
+    """Return whether `is_slow` holds for every test in a file or directory."""
+    return is_slow(path) and not any(each.startswith(path) for each in STORIES.values())
+
+
+def needs_sources(node_id: str) -> bool:
+    """Return whether a test may patch zetcd's code, which compiled modules would refuse or ignore."""
+    return suite_of(node_id) in (*QUICK_SUITES, *MODEL_SUITES) and not node_id.startswith(
+        COMPILED_UNITS
+    )
 
 
 def group_of(node_id: str) -> str:
-    """Return the name of a test's worker group. Tests in the same file always run on the same worker."""
+    """Return the name of a test's worker group. Unless it is `_SPREAD`, a file runs on one worker."""
+    if node_id.startswith(_SPREAD):
+        return node_id
     shared = (group for start, group in _GROUPS.items() if node_id.startswith(start))
     return next(shared, node_id.partition("::")[0])

@@ -7,6 +7,7 @@ import pytest
 from tests.fuzz.engine import run, target_names
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("name", target_names())
 def test_no_input_raises_an_unexpected_exception(name):
     run(name, range(500))

@@ -12,7 +12,6 @@ from tests.manual.site import Site
 
 
 @pytest.mark.integration
-@pytest.mark.slow
 @pytest.mark.timeout(2400)
 @pytest.mark.parametrize("step", STEPS)
 def test_the_commands_work(site: Site, step: str) -> None:

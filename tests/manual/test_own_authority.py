@@ -49,7 +49,6 @@ BEFORE = {
 
 
 @pytest.mark.integration
-@pytest.mark.slow
 @pytest.mark.timeout(2400)
 @pytest.mark.parametrize("chapter", CHAPTERS)
 def test_the_commands_work(cluster: dict[str, Machine], chapter: str, tmp_path: Path) -> None:

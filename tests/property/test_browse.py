@@ -7,6 +7,7 @@ from __future__ import annotations
 
 from collections import Counter
 
+import pytest
 from hypothesis import given
 from hypothesis import strategies as st
 from msgspec.structs import replace
@@ -23,6 +24,7 @@ from zetcd.messages.limits import Budget
 CHANGES = st.lists(st.tuples(KEYS, st.none() | st.integers(0, 9)), max_size=40)
 
 
+@pytest.mark.slow
 @given(
     CHANGES,
     st.tuples(TEXTS, st.sampled_from([b"/", b"/", b"\xff", b""]), st.sampled_from([b"", b"a"])),
@@ -59,6 +61,7 @@ def test_the_pages_of_children_are_one_level_of_the_readable_keys(
             assert each.count <= count if each.is_partial else each.count == count
 
 
+@pytest.mark.slow
 @given(
     st.lists(st.tuples(st.sampled_from([b"a", b"L" * 500]), st.none() | st.integers(0, 9))),
     st.sampled_from([b"a", b"L" * 500]),

@@ -32,6 +32,7 @@ APPENDED = st.lists(
 )
 
 
+@pytest.mark.slow
 @EVERY_MESSAGE
 @settings(max_examples=10)
 @given(data=st.data())
@@ -43,6 +44,7 @@ def test_a_message_comes_back_as_it_was_sent(kind: type[Message], data: st.DataO
     assert encode(decoded) == encode(message)
 
 
+@pytest.mark.slow
 @EVERY_MESSAGE
 @settings(max_examples=5)
 @given(data=st.data())

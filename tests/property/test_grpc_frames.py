@@ -9,6 +9,7 @@ import os
 from itertools import pairwise
 from typing import Final
 
+import pytest
 from hypothesis import given
 from hypothesis import strategies as st
 
@@ -207,6 +208,7 @@ def run(raw: bytes, cuts: list[int]) -> tuple[list[tuple[object, ...]], bytes, T
     return echo.log, said, transport
 
 
+@pytest.mark.slow
 @given(any_bytes, st.lists(st.integers(0, 3000), max_size=12))
 def test_cutting_changes_nothing(raw: bytes, cuts: list[int]) -> None:
     whole_log, whole_said, _ = run(START + raw, [])
@@ -217,6 +219,7 @@ def test_cutting_changes_nothing(raw: bytes, cuts: list[int]) -> None:
         assert GOAWAY in [frame.kind for frame in parse(said)]
 
 
+@pytest.mark.slow
 @given(st.lists(good_frames(), max_size=6).map(b"".join))
 def test_byte_by_byte_is_the_same(raw: bytes) -> None:
     whole = run(START + raw, [])
@@ -224,6 +227,7 @@ def test_byte_by_byte_is_the_same(raw: bytes) -> None:
     assert single[:2] == whole[:2]
 
 
+@pytest.mark.slow
 @given(
     st.lists(
         st.tuples(any_bytes, st.floats(0, 30), st.sampled_from(["pause", "resume", ""])),

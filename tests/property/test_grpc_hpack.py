@@ -93,6 +93,7 @@ def decode_with_library(decoder: hpack.Decoder, block: bytes) -> list[Field] | N
         return None
 
 
+@pytest.mark.slow
 @given(st.lists(blocks(), min_size=1, max_size=30))
 def test_random_blocks_decode_alike(sequence: list[bytes]) -> None:
     ours, theirs = HeaderDecoder(), library_decoder()
@@ -107,6 +108,7 @@ def test_random_blocks_decode_alike(sequence: list[bytes]) -> None:
         assert ours.table_bytes == theirs.header_table._current_size
 
 
+@pytest.mark.slow
 @given(
     st.lists(
         st.tuples(
@@ -193,6 +195,7 @@ def compare_with_cache(sequence: list[bytes]) -> int:
     return len(sequence)
 
 
+@pytest.mark.slow
 @given(st.lists(blocks(), max_size=3), st.data())
 def test_the_cache_of_blocks_never_shows(pool: list[bytes], data: st.DataObject) -> None:
     """Decode the same few blocks repeatedly, with and without a cache."""

@@ -10,6 +10,7 @@ from __future__ import annotations
 
 from dataclasses import dataclass, field
 
+import pytest
 from hypothesis import strategies as st
 from hypothesis.stateful import RuleBasedStateMachine, initialize, invariant, rule
 
@@ -356,4 +357,4 @@ class HubMachine(RuleBasedStateMachine):
                 self._check_events(owed, self.stage.store.current_revision)
 
 
-TestHub = HubMachine.TestCase
+TestHub = pytest.mark.slow(HubMachine.TestCase)

@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import pytest
 from hypothesis import strategies as st
 from hypothesis.stateful import RuleBasedStateMachine, invariant, rule
 
@@ -53,4 +54,4 @@ class LeaseQueueMachine(RuleBasedStateMachine):
         assert all((lease in self.queue) is (lease in self.due) for lease in range(1, 13))
 
 
-TestLeaseQueue = LeaseQueueMachine.TestCase
+TestLeaseQueue = pytest.mark.slow(LeaseQueueMachine.TestCase)

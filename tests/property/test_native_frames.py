@@ -9,6 +9,7 @@ from enum import IntEnum
 from pathlib import Path
 from typing import Final
 
+import pytest
 from hypothesis import example, given
 from hypothesis import strategies as st
 
@@ -67,6 +68,7 @@ _ALARM: Final = pack_frame(
 )
 
 
+@pytest.mark.slow
 @given(st.lists(anything, max_size=12), st.booleans())
 @example([_ALARM], True)
 def test_nothing_a_client_sends_raises_or_harms_another(
@@ -102,6 +104,7 @@ def test_every_request_of_a_session_that_lives_is_answered(sent: list[bytes | No
     assert stage.gateway.is_idle
 
 
+@pytest.mark.slow
 @given(st.integers(1, 400))
 def test_transactions_of_any_depth_are_answered(depth: int) -> None:
     stage = Stage()
@@ -116,6 +119,7 @@ def test_transactions_of_any_depth_are_answered(depth: int) -> None:
     assert is_served(stage)
 
 
+@pytest.mark.slow
 @given(
     st.lists(
         st.one_of(
@@ -185,6 +189,7 @@ def anything_of(kind: object) -> st.SearchStrategy[object]:
 requests = st.one_of([anything_of(each) for each in typing.get_args(UnaryRequest)])
 
 
+@pytest.mark.slow
 @example([AlarmRequest(AlarmAction.ACTIVATE, -1, AlarmType.NOSPACE)])
 @example([TxnRequest((), (PutRequest(b"a"), RangeRequest(b"a", b"b", limit=2**63)))])
 @example([RangeRequest(b"a", limit=2**63)])

@@ -107,7 +107,7 @@ class RaftMachine(RuleBasedStateMachine):
             self.driver.converge()
 
 
-TestRaftMachine = RaftMachine.TestCase
+TestRaftMachine = pytest.mark.slow(RaftMachine.TestCase)
 TestRaftMachine.settings = settings(
     max_examples=120,
     stateful_step_count=60,
@@ -116,6 +116,7 @@ TestRaftMachine.settings = settings(
 )
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("seed", range(6))
 @pytest.mark.parametrize("kind", ["plain", "paper", "short-tail", "everything"])
 def test_long_histories(kind: str, seed: int) -> None:

@@ -7,6 +7,7 @@ from pathlib import Path
 from random import Random
 from tempfile import TemporaryDirectory
 
+import pytest
 from hypothesis import given, settings
 from hypothesis import strategies as st
 
@@ -110,6 +111,7 @@ def digests_of(
     return digests
 
 
+@pytest.mark.slow
 @settings(max_examples=max(1, settings().max_examples // 10))
 @given(st.integers(0, 2**32))
 def test_members_agree_at_every_index(seed: int) -> None:

@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import pytest
 from hypothesis import given
 from hypothesis import strategies as st
 from msgspec.structs import replace
@@ -54,6 +55,7 @@ def model_sizes(history, prefix, separator):
     return [ChildSize(*child, *sums[child]) for child in sorted(sums)]
 
 
+@pytest.mark.slow
 @given(
     CHANGES,
     st.tuples(PREFIXES, st.sampled_from([b"/", b"/", b"\xff", b""])),
@@ -78,6 +80,7 @@ def test_the_pages_of_sizes_add_up_to_the_largest_readable_children(
         assert getattr(largest.total, field) == sum(getattr(each, field) for each in expected)
 
 
+@pytest.mark.slow
 @given(
     CHANGES,
     st.tuples(PREFIXES, st.sampled_from([b"", b"a", b"/b", b"L\xff"]), st.booleans()),

@@ -7,6 +7,7 @@ from collections.abc import Callable
 from pathlib import Path
 from typing import Any
 
+import pytest
 from hypothesis import strategies as st
 from hypothesis.stateful import (
     RuleBasedStateMachine,
@@ -474,5 +475,5 @@ class LmdbStoreMachine(StoreMachine):
     uses_lmdb = True
 
 
-TestStoreInMemory = StoreMachine.TestCase
-TestStoreInLmdb = LmdbStoreMachine.TestCase
+TestStoreInMemory = pytest.mark.slow(StoreMachine.TestCase)
+TestStoreInLmdb = pytest.mark.slow(LmdbStoreMachine.TestCase)

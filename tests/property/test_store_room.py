@@ -269,9 +269,9 @@ def can_mount() -> bool:
 
 
 # In these tests, the map or the disk fills up before the quota is reached.
-TestSmallMap = RoomMachine.TestCase
+TestSmallMap = pytest.mark.slow(RoomMachine.TestCase)
 TestSmallMap.settings = settings(max_examples=settings().max_examples // 4, stateful_step_count=40)
 TestSmallDisk = pytest.mark.skipif(not can_mount(), reason="needs the right to mount a small disk")(
-    SmallDiskMachine.TestCase
+    pytest.mark.slow(SmallDiskMachine.TestCase)
 )
 TestSmallDisk.settings = TestSmallMap.settings

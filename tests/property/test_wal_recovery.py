@@ -175,7 +175,7 @@ class LogMachine(RuleBasedStateMachine):
 
 
 LogMachine.TestCase.settings = settings(max_examples=60, stateful_step_count=25, deadline=None)
-TestLogMachine = LogMachine.TestCase
+TestLogMachine = pytest.mark.slow(LogMachine.TestCase)
 
 
 # --- recovery from a damaged log ------------------------------------------------------------------
@@ -211,6 +211,7 @@ def keeping(kept: dict[tuple[str, int], bool]) -> Callable[[str, int], bool]:
 BATCHES = [[100, 0], [700], [3, 900, 5]]
 
 
+@pytest.mark.slow
 def test_a_log_cut_at_every_byte_recovers_the_batches_before_the_cut() -> None:
     """Recovery treats a truncated file the same way as a file with a zero-filled tail."""
     disk, models, ends = written(BATCHES)
@@ -238,6 +239,7 @@ def test_a_cut_log_is_clean_afterwards() -> None:
     assert len(disk.content_of(FIRST_SEGMENT)) == SEGMENT_BYTES
 
 
+@pytest.mark.slow
 def test_a_flipped_bit_in_any_byte_is_detected_and_cuts_nothing() -> None:
     """Flip one bit in each used byte of the log, cycling through all eight bit positions."""
     disk, models, ends = written(BATCHES)

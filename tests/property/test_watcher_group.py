@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import pytest
 from hypothesis import given, settings
 from hypothesis import strategies as st
 from hypothesis.stateful import RuleBasedStateMachine, invariant, rule
@@ -75,7 +76,7 @@ class GroupMachine(RuleBasedStateMachine):
         assert all(each in self.group for each in self.model)
 
 
-TestGroup = GroupMachine.TestCase
+TestGroup = pytest.mark.slow(GroupMachine.TestCase)
 
 SHORT = st.binary(min_size=1, max_size=3)
 RANGES = st.tuples(SHORT, SHORT).filter(lambda pair: pair[0] < pair[1])

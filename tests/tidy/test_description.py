@@ -38,6 +38,7 @@ def test_a_description_installs_its_package_and_links_to_the_tag(folder, name):
         assert (ROOT / path).exists(), link
 
 
+@pytest.mark.slow
 def test_a_wheel_keeps_the_description_of_its_source_package(tmp_path):
     run_hatchling(ROOT / "clients/python", REPOSITORY, "build", "-t", "sdist", "-d", tmp_path)
     with tarfile.open(next(tmp_path.glob("*.tar.gz"))) as archive:

@@ -20,9 +20,15 @@ def run(*command, folder=ROOT, **variables):
 
 def test_the_nightly_matrix_lists_targets_and_includes_the_simulator():
     suites = json.loads(run("make", "long-suites").stdout)
-    targets = re.findall(r"^  ([\w-]+) ", run("make", "help").stdout, re.MULTILINE)
+    targets = re.findall(r"^  ([\w-]+) ", run("make", "help-all").stdout, re.MULTILINE)
     assert {each.partition(":")[0] for each in suites} <= set(targets)
     assert {"sim", "sim:REPAIR=1", "test-overlapping"} <= set(suites)
+
+
+def test_make_alone_lists_the_everyday_targets_and_names_the_full_list():
+    *targets, _, hint = run("make").stdout.splitlines()
+    assert len(targets) == 12
+    assert set(targets) < set(run(*hint.split()[-2:]).stdout.splitlines())
 
 
 @pytest.mark.parametrize(

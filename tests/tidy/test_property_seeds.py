@@ -7,6 +7,8 @@ import subprocess
 import sys
 from pathlib import Path
 
+import pytest
+
 _PROPERTY_TEST = """
 from hypothesis import given, seed, strategies
 
@@ -20,6 +22,7 @@ def test_examples():
 """
 
 
+@pytest.mark.slow
 def test_a_seed_selects_the_examples_in_ci(tmp_path):
     (tmp_path / "test_examples.py").write_text(_PROPERTY_TEST)
     command = [sys.executable, "-m", "pytest", "-p", "tests.conftest", "--hypothesis-seed", "7"]

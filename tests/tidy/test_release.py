@@ -36,6 +36,7 @@ def checkout(tmp_path: Path) -> Path:
     return tmp_path
 
 
+@pytest.mark.slow
 def test_a_wheel_with_an_old_console_and_manual_is_not_released(checkout):
     assert portable_wheels(checkout) == [checkout / "dist/all" / PORTABLE]
     (checkout / "docs/setup.md").write_text("# A newer page")
@@ -43,6 +44,13 @@ def test_a_wheel_with_an_old_console_and_manual_is_not_released(checkout):
     with pytest.raises(SystemExit) as raised:
         portable_wheels(checkout)
     assert mentions(str(raised.value), PORTABLE, "zetcd/docs/setup.md", "1 more")
+
+
+@pytest.mark.slow
+def test_a_wheel_that_was_built_with_other_flags_is_not_released(checkout, monkeypatch):
+    monkeypatch.setenv("CFLAGS", "-fstack-protector-all")
+    with pytest.raises(SystemExit, match="recipe"):
+        portable_wheels(checkout)
 
 
 def test_a_wheel_for_only_this_machine_is_not_released(tmp_path):

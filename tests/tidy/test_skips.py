@@ -7,6 +7,8 @@ import subprocess
 import sys
 from pathlib import Path
 
+import pytest
+
 from tests.skips import ALLOWED
 
 ROOT = Path(__file__).parents[2]
@@ -19,6 +21,7 @@ def test_marked(): pass
 """
 
 
+@pytest.mark.slow
 def test_other_skips_fail_the_run(tmp_path):
     (tmp_path / "test_some.py").write_text(TESTS)
     (tmp_path / "test_all.py").write_text("import pytest\npytest.importorskip('not_there')")

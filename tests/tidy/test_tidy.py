@@ -335,7 +335,9 @@ CODE = [
             id="ruff-format",
         ),
         pytest.param(["mypy", "zetcd"], id="mypy"),
-        pytest.param(["mypy", "clients/python"], id="mypy-client-package"),
+        pytest.param(
+            ["mypy", "--cache-dir=.mypy_cache/client", "clients/python"], id="mypy-client-package"
+        ),
         pytest.param(["lint-imports", "--no-cache"], id="lint-imports"),
     ],
 )

@@ -17,7 +17,8 @@ def test_the_story_of_a_feature_exists_and_is_in_make_test(feature):
     story = tiers.STORIES[feature]
     file, _, name = story.partition("::")
     assert f"def {name}(" in (ROOT / file).read_text()
-    assert not tiers.is_extended(f"{story}[some case]", is_slow=False)
+    assert not tiers.is_slow(f"{story}[some case]")
+    assert not any(tiers.has_only_slow_tests(str(each)) for each in (file, Path(file).parent))
 
 
 @pytest.mark.parametrize(("left_out", "cover"), tiers.OVERLAPPING.items())
@@ -29,10 +30,17 @@ def test_what_covers_an_overlapping_test_exists_and_stays_in_ci(left_out, cover)
 
 
 def test_other_tests_of_clusters_and_slow_tests_are_extended():
-    assert tiers.is_extended("tests/integration/test_new.py::test_it", is_slow=False)
-    assert tiers.is_extended("tests/new_suite/test_new.py::test_it", is_slow=False)
-    assert tiers.is_extended("tests/unit/test_new.py::test_it", is_slow=True)
-    assert not tiers.is_extended("tests/unit/test_new.py::test_it", is_slow=False)
+    assert tiers.is_slow("tests/integration/test_new.py::test_it")
+    assert tiers.is_slow("tests/new_suite/test_new.py::test_it")
+    assert not tiers.is_slow("tests/unit/test_new.py::test_it")
+    assert not tiers.has_only_slow_tests("tests/unit/test_new.py")
+
+
+def test_clusters_and_compiled_modules_are_tested_on_the_wheel():
+    assert not tiers.needs_sources("tests/integration/test_new.py::test_it")
+    assert not tiers.needs_sources("tests/unit/core/raft/test_new.py::test_it")
+    assert tiers.needs_sources("tests/unit/backup/test_new.py::test_it")
+    assert tiers.needs_sources("tests/simulation/test_new.py::test_it")
 
 
 @pytest.mark.parametrize("workers", [1, 2, 3, 16])

@@ -123,6 +123,7 @@ def restarted(node: SmallNode, *names: str) -> Callable[[], bool]:
     return lambda: node.state() == "ready" and all(node.actor(n).restarts == 1 for n in names)
 
 
+@pytest.mark.slow
 def test_starts_every_actor_and_reports_ready_once_with_metrics(node: SmallNode) -> None:
     status = node.start_ready()
     assert (status.role, status.term, status.leader) == ("leader", 7, f"{1:016x}")
@@ -139,6 +140,7 @@ def test_starts_every_actor_and_reports_ready_once_with_metrics(node: SmallNode)
     assert ready["term"] == 7
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("name", ["apply-0", "watch-0", "gateway-0"])
 def test_a_dead_actor_is_restarted_alone_and_the_others_are_told(
     node: SmallNode, name: str
@@ -154,6 +156,7 @@ def test_a_dead_actor_is_restarted_alone_and_the_others_are_told(
     wait_until(lambda: node.actor("raft-0").facts["gone"] == told, "raft is told")
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("name", ["raft-0", "wal-0"])
 def test_raft_and_wal_are_restarted_together(node: SmallNode, name: str) -> None:
     before = {each.actor: each.pid for each in node.start_ready().actors}
@@ -164,6 +167,7 @@ def test_raft_and_wal_are_restarted_together(node: SmallNode, name: str) -> None
     assert changed == ["raft-0", "wal-0"]
 
 
+@pytest.mark.slow
 def test_a_stopped_actor_is_killed_and_replaced(tmp_path: Path) -> None:
     node = SmallNode(tmp_path, "silent-seconds-max = 1.0")
     node.start_ready()
@@ -175,6 +179,7 @@ def test_a_stopped_actor_is_killed_and_replaced(tmp_path: Path) -> None:
     assert node.wait() == ExitCode.OK
 
 
+@pytest.mark.slow
 def test_an_actor_that_computes_outlives_one_that_is_stopped(tmp_path: Path) -> None:
     node = SmallNode(tmp_path, "silent-seconds-max = 1.0")
     node.order("apply-0", "busy")
@@ -192,6 +197,7 @@ def test_an_actor_that_computes_outlives_one_that_is_stopped(tmp_path: Path) -> 
     assert node.wait() == ExitCode.OK
 
 
+@pytest.mark.slow
 def test_gives_up_with_a_reason_when_an_actor_dies_again_and_again(node: SmallNode) -> None:
     node.order("watch-0", "exit 1")
     node.start()
@@ -200,6 +206,7 @@ def test_gives_up_with_a_reason_when_an_actor_dies_again_and_again(node: SmallNo
     assert mentions(reason, "watch-0", "1", "watch-0", "5", "30 s")
 
 
+@pytest.mark.slow
 def test_a_planned_restart_is_no_warning(node: SmallNode) -> None:
     """After a checkpoint is fetched, the apply actor exits deliberately and restarts from that checkpoint."""
     node.order("apply-0", f"exit {int(ExitCode.RESTORE)}")
@@ -215,6 +222,7 @@ def test_a_planned_restart_is_no_warning(node: SmallNode) -> None:
     node.wait()
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("code", [ExitCode.CORRUPTION, ExitCode.DISK, ExitCode.DATA_DIR])
 def test_a_fatal_exit_code_becomes_the_members(node: SmallNode, code: ExitCode) -> None:
     node.order("wal-0", f"exit {int(code)}")
@@ -223,6 +231,7 @@ def test_a_fatal_exit_code_becomes_the_members(node: SmallNode, code: ExitCode) 
     assert [e for e in node.events() if e["event"] == "actor died"]
 
 
+@pytest.mark.slow
 def test_an_actor_that_never_reports_stops_the_member(tmp_path: Path) -> None:
     node = SmallNode(tmp_path, "start-seconds-max = 2.0")
     node.order("apply-0", "silent")
@@ -231,6 +240,7 @@ def test_an_actor_that_never_reports_stops_the_member(tmp_path: Path) -> None:
     assert "apply-0 did not start within" in node.log_file.read_text()
 
 
+@pytest.mark.slow
 def test_an_actor_that_opens_a_large_store_is_not_taken_for_a_stuck_one(tmp_path: Path) -> None:
     node = SmallNode(tmp_path, "silent-seconds-max = 1.0")
     node.order("apply-0", "slow")
@@ -240,6 +250,7 @@ def test_an_actor_that_opens_a_large_store_is_not_taken_for_a_stuck_one(tmp_path
     assert node.wait() == ExitCode.OK
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("number", [signal.SIGTERM, signal.SIGINT])
 def test_a_signal_stops_the_actors_in_order(node: SmallNode, number: signal.Signals) -> None:
     node.start_ready()
@@ -255,6 +266,7 @@ def test_a_signal_stops_the_actors_in_order(node: SmallNode, number: signal.Sign
         wait_until(lambda pid=pid: is_gone(pid), f"{pid} is gone")  # type: ignore[misc]
 
 
+@pytest.mark.slow
 def test_an_actor_that_does_not_stop_is_killed(tmp_path: Path) -> None:
     """No other actor is killed, because those that are stopped later still have most of the drain time."""
     node = SmallNode(tmp_path, "drain-seconds = 5.0")
@@ -269,6 +281,7 @@ def test_an_actor_that_does_not_stop_is_killed(tmp_path: Path) -> None:
         wait_until(lambda pid=pid: is_gone(pid), f"{pid} is gone")  # type: ignore[misc]
 
 
+@pytest.mark.slow
 def test_a_second_signal_stops_at_once(tmp_path: Path) -> None:
     node = SmallNode(tmp_path, "drain-seconds = 600.0")
     node.order("gateway-0", "stubborn")
@@ -285,6 +298,7 @@ def test_a_second_signal_stops_at_once(tmp_path: Path) -> None:
     assert node.wait() == ExitCode.OK
 
 
+@pytest.mark.slow
 def test_two_signals_at_the_same_moment_are_one(node: SmallNode) -> None:
     node.start_ready()
     node.signal(signal.SIGTERM)
@@ -293,6 +307,7 @@ def test_two_signals_at_the_same_moment_are_one(node: SmallNode) -> None:
     assert node.stopped()[-2:] == ["wal-0", "password-0"]
 
 
+@pytest.mark.slow
 def test_sigkill_leaves_no_orphan_and_the_node_starts_again_at_once(node: SmallNode) -> None:
     incarnation = node.start_ready().actors[0].incarnation
     pids = node.pids()
@@ -303,6 +318,7 @@ def test_sigkill_leaves_no_orphan_and_the_node_starts_again_at_once(node: SmallN
         assert is_gone(pid)
 
 
+@pytest.mark.slow
 def test_the_death_of_the_spawner_ends_the_member(node: SmallNode) -> None:
     node.start_ready()
     pids = node.pids()
@@ -312,6 +328,7 @@ def test_the_death_of_the_spawner_ends_the_member(node: SmallNode) -> None:
         wait_until(lambda pid=pid: is_gone(pid), f"{pid} is gone")  # type: ignore[misc]
 
 
+@pytest.mark.slow
 def test_a_second_supervisor_is_refused(node: SmallNode) -> None:
     status = node.start_ready()
     first, node.process = node.process, None
@@ -322,6 +339,7 @@ def test_a_second_supervisor_is_refused(node: SmallNode) -> None:
     assert node.status().pid == status.pid
 
 
+@pytest.mark.slow
 def test_a_port_in_use_is_named(node: SmallNode) -> None:
     with socket.create_server(("127.0.0.1", int(node.native_url.rpartition(":")[2]))):
         node.start()
@@ -329,6 +347,7 @@ def test_a_port_in_use_is_named(node: SmallNode) -> None:
     assert f"listen-native-client-urls {node.native_url}" in node.log_file.read_text()
 
 
+@pytest.mark.slow
 def test_a_data_directory_as_people_make_it_is_used(node: SmallNode) -> None:
     """The data directory is a symlink to a directory that other users can access, so it is made private."""
     disk = node.data_dir.with_name("disk")
@@ -340,6 +359,7 @@ def test_a_data_directory_as_people_make_it_is_used(node: SmallNode) -> None:
     assert "removed other users' access to a directory" in node.log_file.read_text()
 
 
+@pytest.mark.slow
 def test_the_data_of_an_etcd_is_refused(node: SmallNode) -> None:
     (node.data_dir / "member" / "snap").mkdir(parents=True)
     (node.data_dir / "member" / "snap" / "db").touch()
@@ -349,6 +369,7 @@ def test_the_data_of_an_etcd_is_refused(node: SmallNode) -> None:
     assert [each.name for each in node.data_dir.iterdir()] == ["member"]
 
 
+@pytest.mark.slow
 def test_refuses_to_run_without_assertions(node: SmallNode) -> None:
     node.start(PYTHONOPTIMIZE="1")
     assert node.wait() == ExitCode.USAGE

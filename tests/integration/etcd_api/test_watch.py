@@ -221,7 +221,6 @@ def test_malformed_requests_end_their_stream_only(client: EtcdClient) -> None:
     put(client, b"w/after", b"1")
 
 
-@pytest.mark.slow
 def test_streams_outlive_the_watch_actor_and_lose_nothing(
     etcd_cluster: Cluster, leader_client: EtcdClient, watch: Watch
 ) -> None:

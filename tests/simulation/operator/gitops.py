@@ -63,7 +63,7 @@ def come_from_0_3_0(run):
     require(not (model.record.survivor or model.record.skipped), "not now")
     require(all(each.owner == model.uid for each in model.claims.values()), "not now")
     model.annotation, model.record = replace(model.record, copies=()), None
-    marks = ("known_uid", "peer_url", "served", "restores", "survivor", "version")
+    marks = ("known_uid", "peer_url", "served", "restores", "skipped", "survivor", "version")
     unmarked = dict.fromkeys(marks, "")
     model.claims = {name: replace(each, **unmarked) for name, each in model.claims.items()}
     run.late.clear()

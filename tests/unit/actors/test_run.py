@@ -92,6 +92,7 @@ def node(tmp_path: Path) -> Iterator[Node]:
     shutil.rmtree(node.runtime_dir)
 
 
+@pytest.mark.slow
 def test_a_peer_port_in_use_has_its_own_exit_code(node: Node) -> None:
     with socket.socket() as taken:
         taken.bind(("127.0.0.1", 0))
@@ -108,6 +109,7 @@ def test_a_peer_port_in_use_has_its_own_exit_code(node: Node) -> None:
     assert "Traceback" not in said
 
 
+@pytest.mark.slow
 def test_a_socket_that_cannot_be_made_is_said_in_one_line(node: Node) -> None:
     missing = f"{node.runtime_dir}/missing"
     node.configure(runtime_dir=missing)
@@ -117,6 +119,7 @@ def test_a_socket_that_cannot_be_made_is_said_in_one_line(node: Node) -> None:
     assert "Traceback" not in said
 
 
+@pytest.mark.slow
 def test_a_directory_that_cannot_be_used_is_a_matter_of_the_disk(node: Node) -> None:
     (node.data_dir / "db").write_text("in the way")
     code, said = node.run(APPLY)
@@ -125,6 +128,7 @@ def test_a_directory_that_cannot_be_used_is_a_matter_of_the_disk(node: Node) -> 
     assert "Traceback" not in said
 
 
+@pytest.mark.slow
 def test_a_store_that_lmdb_does_not_accept_is_reported_as_damaged(node: Node) -> None:
     store = node.data_dir / "db"
     store.mkdir()
@@ -139,6 +143,7 @@ def test_a_store_that_lmdb_does_not_accept_is_reported_as_damaged(node: Node) ->
     assert "Traceback" not in said
 
 
+@pytest.mark.slow
 def test_the_log_of_another_member_has_its_own_exit_code(node: Node) -> None:
     wal_dir = str(node.data_dir / "wal")
     node.configure(wal_dir=wal_dir)
@@ -150,6 +155,7 @@ def test_the_log_of_another_member_has_its_own_exit_code(node: Node) -> None:
     assert "Traceback" not in said
 
 
+@pytest.mark.slow
 def test_a_defect_is_logged_with_its_traceback(node: Node) -> None:
     # No actor module exists for this role.
     crashes.expect("KeyError")
@@ -186,6 +192,7 @@ class Supervisor:
         self.context.term()
 
 
+@pytest.mark.slow
 def test_signals_are_the_supervisors_matter_and_a_request_to_stop_ends_well(node: Node) -> None:
     supervisor = Supervisor(node)
     with node.start(WAL) as process:
@@ -201,6 +208,7 @@ def test_signals_are_the_supervisors_matter_and_a_request_to_stop_ends_well(node
     assert process.returncode == ExitCode.OK, said
 
 
+@pytest.mark.slow
 def test_every_thread_of_raft_has_its_priority(node: Node) -> None:
     url = f"tcp://127.0.0.1:{free_port()}"
     node.configure(listen_peer_urls=[url])

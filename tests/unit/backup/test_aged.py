@@ -165,6 +165,7 @@ def test_changes_are_archived_while_a_listing_waits(store, history, archiver) ->
     assert (summary.gaps, summary.failing, summary.window_start) == (0, (), MONDAY + 432)
 
 
+@pytest.mark.slow
 def test_archivers_share_segments_again_after_a_simultaneous_write(
     tmp_path, store, stored, history, archiver
 ) -> None:
@@ -190,12 +191,14 @@ def test_archivers_share_segments_again_after_a_simultaneous_write(
     assert sum(each.first <= index <= each.last for each in stored.contents().segments) == 1
 
 
+@pytest.mark.slow
 def test_a_recent_segment_that_is_lost_is_written_again(stored, history, archiver) -> None:
     stored.remove(_archive_entries(history, archiver, 2)[0])
     assert archiver.check_archive().summary.gaps == 0
     assert spans(stored.contents()) == ((0, AGE.segments + 2),)
 
 
+@pytest.mark.slow
 def test_a_gap_that_another_archiver_closes_is_reported_at_once(
     stored, history, archiver, tmp_path
 ) -> None:

@@ -102,6 +102,7 @@ def members(tmp_path: Path, monkeypatch) -> Iterator[list[Member]]:
         yield made
 
 
+@pytest.mark.slow
 def test_four_rounds_of_checkpoints_leave_four_base_backups(members: list[Member]) -> None:
     for now in range(1000, 5000, 1000):
         write(members, 30 * now)
@@ -157,6 +158,7 @@ def test_one_base_backup_serves_everyones_urgent_reason(members, reason, tmp_pat
     assert not is_broken(members[0].archive.contents())
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("flaw", ["too early", "unfinished", "other recipient", "other disk key"])
 @pytest.mark.parametrize("reason", ["gap", "keys", "downgrade"])
 def test_a_base_backup_that_does_not_serve_is_ignored(members, reason, flaw, tmp_path) -> None:

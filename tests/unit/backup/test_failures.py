@@ -132,6 +132,7 @@ def damage(rng: random.Random, directory: Path) -> str:
     return path.name
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("seed", range(12))
 def test_of_a_damaged_archive_comes_the_newest_state_or_the_last_good_point(
     tmp_path: Path, seed: int

@@ -107,6 +107,7 @@ def test_more_keys_than_are_read_at_once(tmp_path: Path) -> None:
     history.close()
 
 
+@pytest.mark.slow
 def test_changes_are_those_of_a_store_that_never_removed_any(tmp_path: Path) -> None:
     made = archive_of(tmp_path / "archive")
     with closing(History(tmp_path / "member")) as history:

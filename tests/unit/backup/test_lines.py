@@ -52,6 +52,7 @@ def copy(tmp_path: Path, stored: StoredArchive):
         yield lambda: stack.enter_context(closing(Copy(tmp_path / str(next(numbers)), stored)))
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("later", [0, 2, 5, 9])
 def test_a_copy_that_replaces_its_original_is_what_a_restore_takes(place, copy, later) -> None:
     original = copy().archive().write(b"abandoned", 5).archive().stop()
@@ -151,6 +152,7 @@ def test_a_rejected_copy_with_a_gap_stays_out_of_the_chosen_folder(place, copy) 
     assert len(own_keys(original, place) & own_keys(clone, place)) == 3
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("seed", range(4))
 def test_each_line_can_be_restored_whatever_the_order(place, copy, seed) -> None:
     draw = random.Random(seed)

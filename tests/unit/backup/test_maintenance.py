@@ -60,6 +60,7 @@ def settle(
             history.checkpoint()
 
 
+@pytest.mark.slow
 def test_a_month_leaves_a_week_then_days_then_weeks(tmp_path: Path, history: History) -> None:
     stored = archive_of(tmp_path / "archive")
     revisions = days_of(history, stored, 30)

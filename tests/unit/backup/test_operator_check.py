@@ -15,7 +15,7 @@ from zetcd.operator.actions import CreateCheck
 from zetcd.operator.effects import facts
 from zetcd.operator.spec import Backup, Template
 
-pytestmark = pytest.mark.extended
+pytestmark = pytest.mark.slow
 
 
 def checked(tmp_path, backup):

@@ -31,6 +31,7 @@ def history(tmp_path: Path) -> Iterator[History]:
     made.close()
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("seed", range(3))
 def test_every_revision_comes_back(tmp_path: Path, seed: int) -> None:
     history, stored = History(tmp_path / "member", seed), archive_of(tmp_path / "archive")

@@ -42,6 +42,7 @@ def place(tmp_path_factory: pytest.TempPathFactory) -> Path:
     return root
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("command", ["log", "verify", "restore"])
 def test_compacted_history_takes_no_room(place: Path, tmp_path: Path, command: str) -> None:
     stored, whole, sizes = archive_of(place / "segments"), RestoreTarget(), []
@@ -100,6 +101,7 @@ def on_a_small_disk(directory: Path, size: str, line: str) -> subprocess.Complet
     return done
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize(
     ("line", "size", "code"),
     [
@@ -121,6 +123,7 @@ def test_a_lack_of_space_names_the_option(
     assert "restart" not in error
 
 
+@pytest.mark.slow
 def test_a_restore_that_lacks_space_advises_no_restart(place: Path, tmp_path: Path) -> None:
     done = on_a_small_disk(tmp_path, "200k", f"restore --from {place}/segments --data-dir small/d")
     assert done.returncode == ExitCode.DISK

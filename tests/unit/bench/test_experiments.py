@@ -12,6 +12,7 @@ from bench.__main__ import main, parser
 from tests.bounded import run_bounded
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("name", experiments.summaries())
 def test_an_experiment_is_listed_and_has_its_own_help(name, monkeypatch, capsys) -> None:
     assert name in parser().format_help()
@@ -21,6 +22,7 @@ def test_an_experiment_is_listed_and_has_its_own_help(name, monkeypatch, capsys)
     assert f"python -m bench {name}" in " ".join(capsys.readouterr().out.split())
 
 
+@pytest.mark.slow
 def test_put_cost_also_runs_as_a_module() -> None:
     command = [sys.executable, "-m", "bench.put_cost", "--help"]
     code, output = run_bounded(command, Path(__file__).parents[3], 100)

@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import pytest
 import zstandard
 
 from bench.large_store.__main__ import beside_etcd, costs_of, growth, manual_table, medians
@@ -15,6 +16,7 @@ def missed(rows) -> list[str]:
     return [row[0] for row in rows if row[-1] == "MISSED"]
 
 
+@pytest.mark.slow
 def test_values_shrink_as_pods_do() -> None:
     values = pods()[:100]
     assert 3.5 < sum(map(len, values)) / sum(len(zstandard.compress(each)) for each in values) < 4.5

@@ -23,6 +23,7 @@ def test_operations_are_due_at_random_distances() -> None:
     assert loop.next_due is None
 
 
+@pytest.mark.slow
 @given(
     st.floats(min_value=0.5, max_value=10_000),
     st.lists(st.floats(min_value=0, max_value=2), max_size=30),

@@ -365,6 +365,7 @@ def test_a_frame_beyond_the_limit_ends_the_connection() -> None:
         ClientOptions(frame_bytes_max=0)
 
 
+@pytest.mark.slow
 def test_many_watches_may_use_their_credit_while_nobody_reads() -> None:
     creates: list[Received] = []
 

@@ -45,10 +45,12 @@ def supervised(tmp_path, settings, more=""):
     return imported(tmp_path, "supervise", "config.toml")
 
 
+@pytest.mark.slow
 def test_a_plain_member_loads_neither_cryptography_nor_rich(tmp_path):
     assert not {"cryptography", "rich", "pygments"} & supervised(tmp_path, urls())
 
 
+@pytest.mark.slow
 def test_nor_does_one_with_the_flags_of_etcd(tmp_path):
     settings = urls()
     settings["initial-cluster"] = f"default={settings['listen-peer-urls']}"
@@ -56,6 +58,7 @@ def test_nor_does_one_with_the_flags_of_etcd(tmp_path):
     assert not {"cryptography", "rich", "pygments"} & imported(tmp_path, "etcd", *flags)
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize(
     ("scheme", "more"),
     [

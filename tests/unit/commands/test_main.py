@@ -35,6 +35,7 @@ def run(*arguments: str, **environment: str) -> subprocess.CompletedProcess[str]
     )
 
 
+@pytest.mark.slow
 def test_help_names_every_command_and_imports_none_of_the_server() -> None:
     program = (
         "import sys; from zetcd.commands.main import main\n"
@@ -165,6 +166,7 @@ def test_every_command_shows_its_help() -> None:
                     assert (result.exit_code, result.output[:6]) == (0, "Usage:"), path
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("command", ["supervise", "etcd"])
 def test_a_log_file_that_cannot_be_opened_is_named(tmp_path: Path, command: str) -> None:
     log, data_dir = tmp_path / "none" / "x.log", tmp_path / "data"

@@ -72,6 +72,7 @@ def old(tmp_path_factory):
     return Folder(tmp_path_factory.mktemp("archive"), 86_400)
 
 
+@pytest.mark.slow
 def test_a_growing_archive_withholds_the_chosen_plan(tmp_path, tmp_path_factory):
     folder = Folder(tmp_path_factory.mktemp("archive"), 20)
     folder.append(*log_of(*MEMBERS), put(20))
@@ -133,6 +134,7 @@ def test_every_command_names_a_full_disk(tmp_path, monkeypatch, blocks, inodes, 
     assert run(recover_command, data_dir).exit_code == is_full
 
 
+@pytest.mark.slow
 def test_the_members_are_printed_while_the_archive_hangs(tmp_path, old):
     old.archive.records.claim(HistoryRecord("0" * 16, 1))
     (record,) = (each for each in old.root.rglob("*") if each.is_file())

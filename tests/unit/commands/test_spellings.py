@@ -76,6 +76,7 @@ def test_a_wrong_number_is_shown_with_what_is_allowed(parse, text, advice):
         parse(text)
 
 
+@pytest.mark.slow
 def test_a_start_names_the_unexpanded_path_and_the_running_member(tmp_path):
     data_dir = tmp_path / "~" / "data"
     command = [sys.executable, "-m", "zetcd", "supervise", "--data-dir=~/data"]

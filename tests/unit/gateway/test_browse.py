@@ -105,6 +105,7 @@ def test_a_wrong_request_is_refused(request_, error):
     assert guarded(CompactionRequest(4)).do(request_).number == error.number
 
 
+@pytest.mark.slow
 def test_large_prefixes_are_counted_to_a_hundred_and_pages_of_deleted_keys_end_early():
     stage = EtcdStage()
     stage.fill(20_000)

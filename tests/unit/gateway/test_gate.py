@@ -173,6 +173,7 @@ def test_a_read_keeps_its_index_while_the_store_is_rebuilt(stage):
     assert stage.answer(read).kvs[0].value == b"new"
 
 
+@pytest.mark.slow
 def test_a_long_read_continues_only_in_a_store_that_is_as_far(stage):
     entries = [
         entry_of(*(PutRequest(b"k%d/%04d" % (part, each)) for each in range(3_000)))

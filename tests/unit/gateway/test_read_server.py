@@ -242,6 +242,7 @@ def test_a_turn_reads_a_bounded_amount() -> None:
     assert turns >= 4
 
 
+@pytest.mark.slow
 def test_counting_many_keys_takes_several_turns() -> None:
     stage = filled(25_000, 1)
     request_id = stage.request(RangeRequest(b"\0", b"\0", count_only=True, serializable=True))
@@ -271,6 +272,7 @@ def test_alarms_are_listed_by_kind_and_forbid_writes() -> None:
     assert refused.text == "etcdserver: corrupt cluster"
 
 
+@pytest.mark.slow
 def test_hashing_goes_on_over_turns() -> None:
     stage = filled(6_000, 1)
     request_id = stage.request(HashKVRequest())
@@ -284,6 +286,7 @@ def test_hashing_goes_on_over_turns() -> None:
 SORTED = RangeRequest(b"k", b"l", 1, 0, SortOrder.DESCEND, SortTarget.MOD, serializable=True)
 
 
+@pytest.mark.slow
 def test_a_second_client_does_not_wait_behind_many_long_reads() -> None:
     stage = filled(3_000, 1)
     long = [stage.request(SORTED, ALICE) for _ in range(200)]
@@ -295,6 +298,7 @@ def test_a_second_client_does_not_wait_behind_many_long_reads() -> None:
     assert not any(stage.has_answer(each) for each in long)
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("request_", [SORTED, TxnRequest(success=(SORTED,))])
 def test_a_long_read_outlasts_the_request_timeout_and_a_compaction(request_: Message) -> None:
     stage = filled(12_000, 1)

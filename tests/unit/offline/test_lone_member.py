@@ -24,6 +24,7 @@ from zetcd.offline.lone_member import BUMP_REVISION, ForcedCluster, force_single
 from zetcd.runtime.files.runtime_directory import DataDirectory
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("applied", [0, 5, 19])
 def test_it_is_alone_with_everything_that_it_had(tmp_path: Path, applied: int) -> None:
     log = log_of(*MEMBERS)
@@ -76,6 +77,7 @@ def test_a_loss_of_power_leaves_it_as_it_was_or_alone(tmp_path: Path) -> None:
         assert members_of(files) == ConfState((MEMBER_ID,))
 
 
+@pytest.mark.slow
 def test_what_only_the_store_has_is_kept(tmp_path: Path) -> None:
     """The node crashed while log writes were lagging, so the store has entries that never reached the log."""
     log = log_of(*MEMBERS)
@@ -130,6 +132,7 @@ def test_a_member_that_was_removed_or_runs(tmp_path: Path) -> None:
         assert mentions(refusal(files, DataDirMismatch), "in use", "pid")
 
 
+@pytest.mark.slow
 def test_members_that_could_serve_are_not_removed(tmp_path: Path) -> None:
     with socket.create_server(("127.0.0.1", 0)) as server:
         url = f"http://127.0.0.1:{server.getsockname()[1]}"
@@ -145,6 +148,7 @@ def test_members_that_could_serve_are_not_removed(tmp_path: Path) -> None:
     force_single_member(files.paths)
 
 
+@pytest.mark.slow
 def test_the_command_says_what_it_did(tmp_path: Path, capsys: pytest.CaptureFixture[str]) -> None:
     log = log_of(*MEMBERS)
     files = files_of(tmp_path, log)

@@ -4,6 +4,8 @@ from __future__ import annotations
 
 import shutil
 
+import pytest
+
 from tests.unit.offline.stopped_member import MEMBERS, files_of, log_of, surveyed
 from zetcd.offline.lone_member import force_single_member
 from zetcd.offline.overwritten import roll_back_to_copy
@@ -29,6 +31,7 @@ def test_a_member_of_three_rolls_back_behind_a_later_checkpoint(tmp_path):
     assert surveyed(files).index == 10
 
 
+@pytest.mark.slow
 def test_offline_commands_recover_the_copy_before_the_member_has_started(tmp_path):
     log = log_of(*MEMBERS)
     files = files_of(tmp_path, log[:10])

@@ -34,6 +34,7 @@ def revision_after(entries: Sequence[LogEntry], directory: Path) -> int:
     return revision
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize(
     ("case", "said"),
     [
@@ -69,6 +70,7 @@ def test_a_checkpoint_has_what_the_log_lacks(tmp_path: Path) -> None:
     assert exported_revision(files) == revision_after(LOG, tmp_path / "expected")
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("is_gone", [True, False])
 def test_a_whole_store_is_enough(
     tmp_path: Path, capsys: pytest.CaptureFixture[str], *, is_gone: bool
@@ -102,6 +104,7 @@ def test_what_cannot_be_had_is_named(tmp_path: Path, capsys: pytest.CaptureFixtu
     assert not list(tmp_path.glob("out.db*"))
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize(("logged", "applied"), [(0, 0), (20, 10), (10, 20), (0, 40), (40, 0)])
 def test_the_newest_of_store_checkpoint_and_new_log_is_exported(
     tmp_path: Path, logged: int, applied: int, capsys: pytest.CaptureFixture[str]
@@ -116,6 +119,7 @@ def test_the_newest_of_store_checkpoint_and_new_log_is_exported(
     assert "may be missing the most recent writes" in capsys.readouterr().err
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("log", ["replaced", "new", "gone"])
 def test_a_member_that_has_lost_its_data_exports_no_empty_file(
     tmp_path: Path, log: str, capsys: pytest.CaptureFixture[str]

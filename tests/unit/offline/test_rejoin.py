@@ -154,6 +154,7 @@ def test_the_printed_plan_records_new_addresses_and_its_revision_increase(files,
         assert load_state(transaction).current_revision == 17 + increase
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize(
     ("command", "flags"),
     [(recover_command, []), (recover_command, ["--keep=a1"]), (survivor_command, [])],

@@ -68,6 +68,7 @@ def assert_forced_up_to(files, index):
     assert exported_revision(files) == revision_at(index)
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize(
     ("base", "log"),
     [
@@ -100,6 +101,7 @@ def test_an_export_reads_the_log_that_was_set_aside(tmp_path):
     assert exported_revision(files) == revision_at(LAST)
 
 
+@pytest.mark.slow
 def test_a_force_that_was_interrupted_without_a_log_can_be_repeated(tmp_path):
     files = files_of(tmp_path, LOG, commit=LAST)
     files.write_checkpoint(LOG)
@@ -107,6 +109,7 @@ def test_a_force_that_was_interrupted_without_a_log_can_be_repeated(tmp_path):
     assert_forced_up_to(files, LAST)
 
 
+@pytest.mark.slow
 def test_a_known_loss_must_be_accepted_and_a_larger_one_is_refused(tmp_path):
     files = files_of(tmp_path, LOG, commit=LAST)
     damage_entry(files, 41)
@@ -117,6 +120,7 @@ def test_a_known_loss_must_be_accepted_and_a_larger_one_is_refused(tmp_path):
     assert_forced_up_to(files, 40)
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("members", [MEMBERS[:1], MEMBERS])
 def test_a_log_that_lost_its_end_is_damaged(tmp_path, members):
     files = files_of(tmp_path, log_of(members), commit=LAST)
@@ -140,6 +144,7 @@ def test_a_damaged_log_without_a_store_still_names_the_other_voters(tmp_path, ha
     assert {int(each.id, 16) for each in found.members} == {each.id for each in MEMBERS}
 
 
+@pytest.mark.slow
 def test_a_loss_of_unknown_size_must_be_accepted(tmp_path):
     files = files_of(tmp_path, LOG, commit=LAST)
     files.write_store(LOG[:10])
@@ -149,6 +154,7 @@ def test_a_loss_of_unknown_size_must_be_accepted(tmp_path):
     assert_forced_up_to(files, 10)
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("damage", ["log", "log set aside", "checkpoint"])
 def test_a_part_of_the_data_is_exported_only_on_request(tmp_path, damage):
     files, target = MemberFiles(tmp_path / "member"), tmp_path / "part.db"
@@ -183,6 +189,7 @@ def test_a_single_member_gets_a_new_log(tmp_path):
     assert force_single_member(files.paths).recovered is None
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("seed", range(8))
 def test_whatever_a_survey_shows_is_recovered(tmp_path, seed):
     rng, files = random.Random(seed), files_of(tmp_path, LOG, commit=LAST)
@@ -197,6 +204,7 @@ def test_whatever_a_survey_shows_is_recovered(tmp_path, seed):
     assert_forced_up_to(files, shown)
 
 
+@pytest.mark.slow
 def test_check_does_not_pass_a_store_that_cannot_catch_up(tmp_path):
     files = MemberFiles(tmp_path)
     files.write_log(LOG, commit=LAST, marks=[50], released=45, life=LogIdentity(1))
@@ -205,6 +213,7 @@ def test_check_does_not_pass_a_store_that_cannot_catch_up(tmp_path):
     assert part_of(check_member(files.paths), "store").verdict is CheckResult.CORRUPT
 
 
+@pytest.mark.slow
 def test_defragmentation_reports_the_progress_of_its_scrub(tmp_path):
     files, seen = files_of(tmp_path, LOG), []
     files.write_store(LOG)

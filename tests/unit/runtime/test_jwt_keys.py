@@ -209,6 +209,7 @@ def test_with_a_public_key_alone_tokens_are_checked_and_not_made(files: Files) -
         tokens.issue("al", AuthState())
 
 
+@pytest.mark.slow
 def test_a_pair_of_keys_is_replaced_without_a_refusal(files: Files) -> None:
     old, new = _RSA, rsa.generate_private_key(65537, 2048)
     files.write("RS256")
@@ -227,6 +228,7 @@ def test_a_pair_of_keys_is_replaced_without_a_refusal(files: Files) -> None:
         tokens.read(before, RECORDS)
 
 
+@pytest.mark.slow
 def test_files_that_do_not_fit_yet_leave_the_old_keys(files: Files) -> None:
     files.write("RS256")
     tokens = files.tokens("RS256")
@@ -287,6 +289,7 @@ def test_keys_that_cannot_be_used_are_refused_at_the_start(
     assert "PRIVATE" not in str(failure.value)
 
 
+@pytest.mark.slow
 @settings(suppress_health_check=[HealthCheck.function_scoped_fixture], deadline=None)
 @given(
     st.text(max_size=300)
@@ -308,6 +311,7 @@ def test_whatever_a_client_sends_is_looked_at_without_harm(files: Files, text: s
         files.tokens("HS256").read(text, RECORDS)
 
 
+@pytest.mark.slow
 @given(
     st.recursive(
         st.none() | st.booleans() | st.integers() | st.floats() | st.text(max_size=9),

@@ -303,6 +303,7 @@ def fill(raft: ZmqMailbox) -> int:
     return count
 
 
+@pytest.mark.slow
 def test_a_full_outbox_refuses_and_what_was_taken_arrives(zmq_node: ZmqNode) -> None:
     raft, wal = zmq_node.start(RAFT, 1, WAL), zmq_node.start(WAL, 2, RAFT)
     introduce(raft, wal)

@@ -206,6 +206,7 @@ def test_text_stays_text_in_units_and_variables():
     assert subprocess.check_output(["sh", "-c", script], text=True) == value
 
 
+@pytest.mark.slow
 def test_make_certificates_is_strict_and_never_replaces_an_authority(tmp_path):
     def make(*names):
         command = [DEPLOY / "make-certificates", *names]
@@ -225,6 +226,7 @@ def test_make_certificates_is_strict_and_never_replaces_an_authority(tmp_path):
     assert files(tmp_path) == before
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("module", ["standby.prepare", "readdress"])
 def test_commands_for_clusters_without_an_archive_need_no_backup_extra(module):
     script = (

@@ -199,6 +199,7 @@ def test_an_endless_loop_is_killed(node):
     assert "CPU time without reporting" in node.policy.kill_reason(GATEWAY)
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("actor", [APPLY, WAL])
 def test_an_actor_may_wait_for_a_disk_for_any_time(node, actor):
     node.kernel[actor] = lambda _: Activity(b"D")

@@ -38,6 +38,7 @@ def replay(tmp_path, batches, settings=""):
         alone.actor.close()
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize(("keys", "size"), [(2_000, 0), (20, 100_000)])
 def test_history_does_not_pile_up_while_entries_always_wait(tmp_path, keys, size):
     writes = TxnRequest(success=tuple(PutRequest(b"%d" % it, bytes(size)) for it in range(keys)))

@@ -44,6 +44,7 @@ def deleting(node):
     alone.actor.close()
 
 
+@pytest.mark.slow
 def test_raft_is_answered_during_it(deleting):
     deleting.raft.send(APPLY, LivenessQuery())
     deleting.actor.process_pending(10.0)
@@ -52,6 +53,7 @@ def test_raft_is_answered_during_it(deleting):
         assert View(transaction).count(b"k", b"l") == 0
 
 
+@pytest.mark.slow
 def test_a_new_raft_is_told_where_the_store_stands_after_it(deleting):
     raft = MemoryMailbox(deleting.post, RAFT, 2)
     raft.greet(APPLY)
@@ -60,6 +62,7 @@ def test_a_new_raft_is_told_where_the_store_stands_after_it(deleting):
     assert [it.applied_index for it in states] == [2]
 
 
+@pytest.mark.slow
 def test_a_stop_discards_it_whole_and_executes_nothing_more(deleting):
     raft = MemoryMailbox(deleting.post, RAFT, 2)
     deleting.post.deliver(raft, APPLY, 2, StorageApply((LogEntry(EntryType.NORMAL, 1, 2, b""),), 2))

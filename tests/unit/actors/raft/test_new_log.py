@@ -5,6 +5,7 @@ from __future__ import annotations
 import re
 from pathlib import Path
 
+import pytest
 from structlog.testing import capture_logs
 
 from tests.doubles.files import MemoryFileSystem
@@ -57,6 +58,7 @@ def test_members_that_are_silent_are_named(tmp_path: Path) -> None:
     cluster.close()
 
 
+@pytest.mark.slow
 def test_no_advice_is_to_delete_data(tmp_path: Path) -> None:
     """The waiting founders cannot know whether an unreachable member has the only copy of the data."""
     cluster = MemoryCluster(tmp_path)

@@ -165,6 +165,7 @@ def query(round_id: int = 1, sender: int = 8, revision: int = 21) -> HashQuery:
     return HashQuery(sender, 9, round_id, revision)
 
 
+@pytest.mark.slow
 def test_a_hash_is_computed_in_slices_with_rests(cluster: CheckedCluster) -> None:
     cluster.apply(*(PutRequest(b"more") for _ in range(3 * SLICE_RECORDS)))
     backend, clock = cluster.members[0].backend, cluster.clock

@@ -52,6 +52,7 @@ def test_a_gzip_bomb_is_not_inflated() -> None:
     assert "after decompression" in text
 
 
+@pytest.mark.slow
 def test_a_bomb_costs_no_more_memory_than_the_limit() -> None:
     assembly = bytearray(message(gzip.compress(b"\x00" * 50_000_000), flag=1))
     tracemalloc.start()

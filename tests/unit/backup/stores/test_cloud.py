@@ -73,6 +73,7 @@ def test_a_large_object_is_there_as_a_whole_or_not_at_all(server: S3Server) -> N
     assert list(server.objects) == ["a"]
 
 
+@pytest.mark.slow
 def test_an_archive_survives_a_bad_network(server: S3Server, tmp_path: Path) -> None:
     rng = random.Random(5)
     store = cloud.CloudStore("s3://bucket/prod")

@@ -46,6 +46,7 @@ def test_the_archiver_works_and_warns_once(server, copy, allowed, warnings) -> N
     assert len(keys_in(URL)) == one.key_count
 
 
+@pytest.mark.slow
 def test_two_living_copies_of_a_restored_cluster_need_a_choice(server, copy) -> None:
     copy(0xA).archive().stop()
     original = copy().write(b"prod", 2).archive()
@@ -69,6 +70,7 @@ def test_a_copy_is_found_after_the_folder_of_an_earlier_one_was_removed(server, 
     assert original.archive().is_disputed
 
 
+@pytest.mark.slow
 def test_a_copy_that_may_not_have_a_folder_stops_and_writes_nothing(server, copy) -> None:
     server.allowed = ONE_HISTORY
     running = copy().archive()

@@ -104,6 +104,7 @@ def test_a_restored_cluster_has_another_id_every_time_the_same(archive: Path) ->
     assert 'initial-cluster-token = "00000000000000c1-revision-5"' in told[0].output
 
 
+@pytest.mark.slow
 def test_zetcdutl_restores_too(archive: Path) -> None:
     data = archive.parent / "new"
     command = [sys.executable, "-m", "zetcd.commands.zetcdutl.program", "restore", str(archive)]

@@ -45,6 +45,7 @@ def test_a_bad_flag_shows_the_usage_on_standard_error() -> None:
     assert done.stdout == ""
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize(
     ("arguments", "environment", "level", "message", "error"),
     [
@@ -104,6 +105,7 @@ def test_what_cannot_be_used_is_logged_as_etcd_does(
     assert error in line.get("error", "")
 
 
+@pytest.mark.slow
 def test_etcds_other_programs_are_not_there_and_others_do() -> None:
     for name, instead in (("gateway", "use any TCP proxy"), ("grpc-proxy", "use etcd's own")):
         done = run(name, "start")
@@ -111,6 +113,7 @@ def test_etcds_other_programs_are_not_there_and_others_do() -> None:
         assert done.stderr.startswith(f"zetcd etcd {name} is not implemented; {instead}")
 
 
+@pytest.mark.slow
 def test_a_stage_of_v2_that_is_gone_is_refused_in_etcds_words() -> None:
     done = run("--v2-deprecation=not-yet")
     assert done.returncode == 2
@@ -119,6 +122,7 @@ def test_a_stage_of_v2_that_is_gone_is_refused_in_etcds_words() -> None:
     )
 
 
+@pytest.mark.slow
 def test_every_way_to_enable_v2_is_explained() -> None:
     assert NO_V2 in run("--enable-v2").stderr
     # The invalid flag keeps the member from starting.

@@ -41,6 +41,7 @@ def ctl(
     )
 
 
+@pytest.mark.slow
 def test_put_and_get_speak_as_etcdctl_does() -> None:
     with ScriptedServer() as server:
         assert ctl(server, "put", "k", "v").stdout == b"OK\n"
@@ -48,6 +49,7 @@ def test_put_and_get_speak_as_etcdctl_does() -> None:
     assert (done.returncode, done.stdout, done.stderr) == (0, b"k\nv\n", b"")
 
 
+@pytest.mark.slow
 def test_a_value_comes_from_stdin_byte_for_byte() -> None:
     with ScriptedServer() as server:
         assert ctl(server, "put", "k", stdin=b"\xff\x00\n").stdout == b"OK\n"
@@ -71,6 +73,7 @@ def test_keys_that_are_no_text_and_values_like_flags_are_passed_on() -> None:
         assert server.store[b"\xff"].value == b"--prefix"
 
 
+@pytest.mark.slow
 def test_global_flags_may_stand_anywhere_and_win_over_variables() -> None:
     with ScriptedServer() as server:
         for arguments in (
@@ -84,6 +87,7 @@ def test_global_flags_may_stand_anywhere_and_win_over_variables() -> None:
         assert done.stdout.startswith(b'"ClusterID" : 193\n')
 
 
+@pytest.mark.slow
 def test_a_transaction_is_read_from_stdin() -> None:
     def answer(server: ScriptedServer, received: Received) -> None:
         if isinstance(received.body, TxnRequest):
@@ -129,6 +133,7 @@ def test_watch_runs_a_program_for_each_event() -> None:
     assert done.stdout == b'PUT\nk\na b\n11 "PUT" "k" "a b"\n'
 
 
+@pytest.mark.slow
 def test_watch_takes_its_key_from_the_environment_and_lines_from_stdin() -> None:
     with ScriptedServer(answer_watch) as server:
         ctl(server, "watch", variables={"ETCDCTL_WATCH_KEY": "x", "ETCDCTL_WATCH_RANGE_END": "y"})
@@ -313,6 +318,7 @@ def commands_of(group: click.Group, path: tuple[str, ...] = ()) -> Iterator[tupl
             yield (*path, name)
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("flag", ["-h", "--help"])
 def test_every_command_shows_its_help(flag: str, capfdbinary: pytest.CaptureFixture[bytes]) -> None:
     paths = list(commands_of(root))

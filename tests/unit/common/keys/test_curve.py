@@ -143,6 +143,7 @@ def test_a_zeromq_without_encryption_is_named(
         read_public(str(public))
 
 
+@pytest.mark.slow
 def test_the_command_makes_keys(tmp_path: Path) -> None:
     command = [sys.executable, "-m", "zetcd", "keys", "--dir", str(tmp_path), "node1", "alice"]
     done = subprocess.run(command, check=True, capture_output=True, text=True)

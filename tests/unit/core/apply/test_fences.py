@@ -49,6 +49,7 @@ def test_the_table_is_bounded_and_the_floor_spares_writes_without_a_write_id():
     assert happens(machine, 0, 0)
 
 
+@pytest.mark.slow
 @given(st.lists(st.tuples(st.lists(st.integers(1, 8), max_size=5), st.booleans()), max_size=12))
 def test_no_fenced_write_happens_and_restarts_change_nothing(steps):
     steady, restarted = Machine(fenced_sessions_max=3), Machine(fenced_sessions_max=3)

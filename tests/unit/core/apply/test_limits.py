@@ -262,6 +262,7 @@ def test_a_program_that_knows_no_limits_refuses_a_store_with_limits(machine: Mac
     assert not initialise(machine.backend, Identity(9, 1), ())
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize(("kind", "keys"), [(LimitSetRequest, 0), (ExtendedLimitSetRequest, 1)])
 def test_only_version_2_of_the_log_skips_compacted_tombstones(
     machine: Machine, kind: type[LimitSetRequest], keys: int

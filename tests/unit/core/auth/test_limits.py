@@ -37,6 +37,7 @@ def test_wrong_limits(limit: Limit, error: type[ZetcdError], words: str) -> None
     assert (tables.state(), list(tables.limits())) == (before, [])
 
 
+@pytest.mark.slow
 def test_limits_have_a_limit_and_their_order() -> None:
     tables = records()
     limits = [Limit(prefix=b"%04d" % each, keys=1) for each in range(LIMITS_MAX)]

@@ -60,6 +60,7 @@ def test_the_longest_name_fits() -> None:
     assert read_token(token_of("x" * 600)) is None
 
 
+@pytest.mark.slow
 @given(
     st.text(max_size=900)
     | st.binary(max_size=600).map(lambda b: base64.urlsafe_b64encode(b).decode())

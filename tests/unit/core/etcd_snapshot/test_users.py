@@ -119,6 +119,7 @@ def test_limits_come_back_and_their_keys_are_counted_again() -> None:
         assert tables.usages() == {("", b"/a/"): StoredUsage(1, 6), ("al", b""): StoredUsage(1, 6)}
 
 
+@pytest.mark.slow
 def test_restored_members_count_alike_however_far_their_compaction_is() -> None:
     history = History()
     for first in range(0, SLICE_KEYS, 100):

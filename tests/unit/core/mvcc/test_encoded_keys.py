@@ -4,6 +4,7 @@ from __future__ import annotations
 
 from itertools import product
 
+import pytest
 from hypothesis import given
 from hypothesis import strategies as st
 
@@ -32,6 +33,7 @@ def steps(store, encoded, request, keys_max=100, bytes_max=1 << 30):
             return made, chunk
 
 
+@pytest.mark.slow
 @given(
     st.lists(st.tuples(KEYS, st.none() | st.binary(max_size=40), st.integers(0, 1)), max_size=15),
     st.integers(0, 4),

@@ -43,6 +43,7 @@ def write(rng: Random, *machines: Machine) -> None:
         machine.ask(request)
 
 
+@pytest.mark.slow
 def test_a_reader_gets_the_history_of_its_moment_or_fails_and_compactions_end_alike() -> None:
     """History holds may arrive late, be released, or be lost when the apply actor restarts.
 

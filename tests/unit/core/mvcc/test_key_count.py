@@ -136,6 +136,7 @@ def change(store: Store, random: Random) -> None:
         store.applier.count_step()
 
 
+@pytest.mark.slow
 @pytest.mark.interpreted
 @pytest.mark.parametrize("seed", range(30))
 def test_counts_are_those_of_a_plain_count(seed: int, monkeypatch: pytest.MonkeyPatch) -> None:
@@ -188,6 +189,7 @@ def test_a_range_visits_no_keys_but_those_at_its_edges(tmp_path: Path) -> None:
         assert view.count_some(b"00100", b"19900", None, edges) == (19_800, None)
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("is_descending", [False, True])
 def test_a_scan_skips_blocks_of_deleted_keys(tmp_path: Path, is_descending: bool) -> None:
     store = filled(tmp_path, 20_000)

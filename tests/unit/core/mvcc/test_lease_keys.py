@@ -42,6 +42,7 @@ def test_the_deciding_keys_do_not_grow_with_the_lease():
         assert keys_to_authorize(View(transaction), transaction, 7, [(b"/a/", b"/a0")]) == [b"/a/0"]
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("head", [b"m", HEAD])
 def test_the_deciding_keys_lie_in_the_ranges_exactly_if_all_do(head):
     random, verdicts = Random(1), set()

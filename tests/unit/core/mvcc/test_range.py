@@ -253,6 +253,7 @@ FIELDS = {
 }
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("target", SortTarget)
 @pytest.mark.parametrize(
     ("order", "limit", "newest"),

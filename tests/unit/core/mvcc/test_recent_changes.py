@@ -97,6 +97,7 @@ def test_compacted_tombstones_are_not_missed():
     assert machine.ask_one(DeleteRangeRequest(b"a", b"z")).deleted == 1
 
 
+@pytest.mark.slow
 def test_the_oldest_keys_and_leases_are_forgotten():
     machine, numbers = Machine(), range(1, CACHED_MAX + 2)
     machine.ask(*[LeaseGrantRequest(60, n) for n in numbers])

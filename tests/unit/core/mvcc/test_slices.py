@@ -29,6 +29,7 @@ def test_slices_are_the_live_keys_in_order(key, end, revision):
         assert count_live(view, key, end, Slicer(), revision) == len(expected)
 
 
+@pytest.mark.slow
 def test_a_large_deletion_pauses_and_is_one_revision_without_listed_events():
     count = LISTED_EVENTS_MAX + 1
     store = filled([b"k%05d" % number for number in range(count)])

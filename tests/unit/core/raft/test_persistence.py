@@ -1,3 +1,5 @@
+import pytest
+
 from tests.unit.core.raft.nodes import (
     NORMAL,
     absorb,
@@ -193,6 +195,7 @@ def test_answers_do_not_pile_up_behind_a_stalled_disk() -> None:
     assert persist(node) == [AppendResp(1, 2, 5, 1)]
 
 
+@pytest.mark.slow
 def test_a_follower_with_a_stalled_disk_keeps_up_until_its_limit_in_bytes() -> None:
     limits = {"append_bytes_max": 1000, "inflight_bytes_max": 5_000, "unstable_bytes_max": 10_000}
     leader = leader_of(inflight_messages_max=8, **limits)

@@ -80,6 +80,7 @@ def test_a_learner_waits_from_its_promotion_on():
     assert node._raft.progress[3].priority == 0
 
 
+@pytest.mark.slow
 def test_each_transfer_doubles_the_wait_until_none_was_needed_for_long():
     node = leader_of(election_ticks=2)
     waits = []

@@ -169,6 +169,7 @@ LONG_PUT = PutRequest(b"\x01" * FIELD_BYTES_MAX)
 FLOOD = WAITING_BYTES_MAX // (4 * FIELD_BYTES_MAX)
 
 
+@pytest.mark.slow
 def test_changes_that_nobody_writes_are_lost_and_administrative_ones_have_their_own_room() -> None:
     audit = audit_with()
     for _ in range(FLOOD):
@@ -182,6 +183,7 @@ def test_changes_that_nobody_writes_are_lost_and_administrative_ones_have_their_
     assert audit.backlog.lost_count == lost_count
 
 
+@pytest.mark.slow
 def test_no_flood_of_refusals_and_reads_displaces_a_change() -> None:
     audit = audit_with()
     read = pending_of(RangeRequest(LONG_PUT.key))
@@ -218,6 +220,7 @@ def test_refusals_above_their_rate_are_counted_in_one_line() -> None:
     assert [each["request"] for each in lines(audit, now=200.0)] == ["Range"]
 
 
+@pytest.mark.slow
 def test_required_lines_are_kept_and_requests_are_refused_until_they_are_written() -> None:
     audit = audit_with(read_share=0, is_required=True)
     for _ in range(FLOOD):

@@ -171,6 +171,7 @@ def _with_secrets(message: Message) -> Message:
     return type(message)(**fields)
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("kind", get_args(UnaryRequest), ids=lambda kind: str(kind.__name__))
 @given(data=st.data())
 def test_no_line_ever_holds_a_secret(kind: type[Message], data: st.DataObject) -> None:

@@ -319,6 +319,7 @@ def test_many_who_are_refused_together_are_answered_apart(stage: Stage) -> None:
     assert not waiting
 
 
+@pytest.mark.slow
 def test_small_refused_requests_leave_room_for_those_of_others(stage: Stage) -> None:
     limit(stage, Limit(prefix=b"/a/", requests=1))
     stage.do(PutRequest(b"/a/1"))

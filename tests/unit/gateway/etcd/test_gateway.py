@@ -65,6 +65,7 @@ def test_waiting_locks_leave_room_for_other_calls():
     assert stage.is_serving()
 
 
+@pytest.mark.slow
 def test_a_flood_of_keep_alives_leaves_room_for_a_put_and_is_answered():
     stage = EtcdStage()
     peer = stage.peer()

@@ -65,6 +65,7 @@ def at_once(request):
     return pb.TxnResponse.FromString(ResponseEncoder(77, stage.options.node_id).encode(response))
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("request_", [READ, WRITE], ids=["read", "write"])
 def test_a_transaction_has_the_same_response_over_grpc_and_json(request_, monkeypatch):
     expected = at_once(request_)
@@ -86,6 +87,7 @@ def test_a_deletion_returns_all_its_previous_values():
     assert [kv.key for kv in response.prev_kvs] == [b"k%06d" % number for number in range(KEYS)]
 
 
+@pytest.mark.slow
 def test_a_read_only_transaction_sees_one_revision_while_others_write():
     stage = filled()
     peer = stage.peer()
@@ -123,6 +125,7 @@ def test_many_leases_are_listed_in_steps_by_their_ttl():
     assert [each.ID - 2**40 for each in response.leases] == expected
 
 
+@pytest.mark.slow
 def test_many_users_and_roles_are_listed_in_steps():
     names = [f"n{number:05}" for number in range(5_000)]
     stage = EtcdStage()
@@ -137,6 +140,7 @@ def test_many_users_and_roles_are_listed_in_steps():
     assert stage.messages(peer, stream, pb.AuthRoleListResponse)[0].roles == names
 
 
+@pytest.mark.slow
 def test_the_keys_of_a_lease_are_read_here_and_not_by_the_leader():
     stage = filled(lease=7)
     number = stage.post("/v3/lease/timetolive", '{"ID": 7, "keys": true}')

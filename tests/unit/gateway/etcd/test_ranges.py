@@ -175,6 +175,7 @@ def test_a_large_list_is_read_once_unless_stalled_clients_hold_the_buffer():
     assert 0 < stage.gateway.facts()["read_twice"] <= 3
 
 
+@pytest.mark.slow
 def test_a_list_beyond_the_buffer_is_read_twice_and_arrives_whole():
     stage, value = stage_with(free_bytes=2**32), bytes(1_000_000)
     count = ranges.LARGE_BUFFERED_BYTES_MAX // 2 // len(value) + 3

@@ -45,6 +45,7 @@ def can_write(voters, failed=()):
     return 2 * sum(each not in failed for each in voting) > len(voters)
 
 
+@pytest.mark.slow
 def test_writes_are_said_to_work_exactly_if_a_leader_has_a_quorum():
     for lines in clusters():
         voters = [each for each in lines if not each.has("learner")]
@@ -52,6 +53,7 @@ def test_writes_are_said_to_work_exactly_if_a_leader_has_a_quorum():
         assert (assess(view_of(lines), NOW).writes is Writes.WORK) == is_writable
 
 
+@pytest.mark.slow
 def test_any_of_the_tolerated_failures_leaves_a_quorum():
     tried = 0
     for lines in clusters():
@@ -63,6 +65,7 @@ def test_any_of_the_tolerated_failures_leaves_a_quorum():
     assert tried > 50
 
 
+@pytest.mark.slow
 def test_a_cluster_with_a_voter_that_is_not_well_is_never_healthy():
     for lines in clusters():
         if any(each.words.keys() - {"leader"} for each in lines if not each.has("learner")):
@@ -71,6 +74,7 @@ def test_a_cluster_with_a_voter_that_is_not_well_is_never_healthy():
             assert verdict.findings[0].steps
 
 
+@pytest.mark.slow
 def test_a_change_of_the_members_is_advised_only_if_a_quorum_remains():
     advised = set()
     for lines in clusters():

@@ -40,6 +40,7 @@ def files(tmp_path: Path) -> MemberFiles:
     return files
 
 
+@pytest.mark.slow
 def test_a_member_that_is_well_passes_in_every_part(files: MemberFiles) -> None:
     report = check_member(files.paths)
     assert report.verdict is CheckResult.OK, report
@@ -53,6 +54,7 @@ def test_a_member_that_is_well_passes_in_every_part(files: MemberFiles) -> None:
     assert part_of(report, "hash").facts["hash"] == part_of(report, "replay").facts["hash"]
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("harm", ["zeroed", "too long"])
 def test_damaged_lists_of_free_pages_are_corruption(files: MemberFiles, harm: str) -> None:
     """See `zetcd.runtime.lmdb.pages` for the page layout."""
@@ -71,6 +73,7 @@ def test_damaged_lists_of_free_pages_are_corruption(files: MemberFiles, harm: st
     assert path.read_bytes() == content
 
 
+@pytest.mark.slow
 def test_a_log_whose_repair_is_not_done_does_not_pass(files: MemberFiles) -> None:
     files.replace_log(())
     log = part_of(check_member(files.paths), "log")
@@ -78,6 +81,7 @@ def test_a_log_whose_repair_is_not_done_does_not_pass(files: MemberFiles) -> Non
     assert "not yet caught up with a leader" in log.summary
 
 
+@pytest.mark.slow
 def test_a_store_that_was_cut_is_not_defragmented(files: MemberFiles) -> None:
     os.truncate(files.paths.store_dir / "data.mdb", 4 * mmap.PAGESIZE)
     before = files.contents()
@@ -86,6 +90,7 @@ def test_a_store_that_was_cut_is_not_defragmented(files: MemberFiles) -> None:
     assert files.contents() == before
 
 
+@pytest.mark.slow
 def test_nothing_is_written(files: MemberFiles) -> None:
     (files.paths.store_dir / "lock.mdb").unlink(missing_ok=True)
     before = files.contents()
@@ -93,6 +98,7 @@ def test_nothing_is_written(files: MemberFiles) -> None:
     assert files.contents() == before
 
 
+@pytest.mark.slow
 def test_progress_is_told_and_ends_where_it_said(checkpointed: MemberFiles) -> None:
     told: dict[str, tuple[int, int]] = {}
 
@@ -111,6 +117,7 @@ def test_progress_is_told_and_ends_where_it_said(checkpointed: MemberFiles) -> N
         assert told[what][0] == told[what][1], what
 
 
+@pytest.mark.slow
 def test_a_changed_value_is_named(files: MemberFiles) -> None:
     record = pack_header(2, 2, 0, 0, 1) + b"a" + b"tampered"
     files.put_into_store(Table.REV, pack_key(5, 0), record)
@@ -126,6 +133,7 @@ def test_a_changed_value_is_named(files: MemberFiles) -> None:
     assert "tampered" not in difference
 
 
+@pytest.mark.slow
 def test_a_lost_record_an_invented_one_and_a_lease_are_found(files: MemberFiles) -> None:
     files.put_into_store(Table.REV, pack_key(10, 0), None)
     files.put_into_store(Table.LEASE, (9).to_bytes(8, "big"), b"\0" * 16)
@@ -140,6 +148,7 @@ def test_a_lost_record_an_invented_one_and_a_lease_are_found(files: MemberFiles)
     assert "log has nothing" in part_of(report, "table lease").differences[0]
 
 
+@pytest.mark.slow
 def test_a_changed_user_is_named_and_no_secret_is(tmp_path: Path) -> None:
     files = MemberFiles(tmp_path)
     entries = [*ENTRIES, entry(LAST + 1, UserAddRequest("al", password_hash=b"RIGHT"))]
@@ -151,6 +160,7 @@ def test_a_changed_user_is_named_and_no_secret_is(tmp_path: Path) -> None:
     assert mentions(difference, "user al", "store", "roles root", "log", "roles none")
 
 
+@pytest.mark.slow
 def test_what_version_0_1_0_did_not_store_is_no_damage(tmp_path: Path) -> None:
     files = MemberFiles(tmp_path)
     published = PublishRequest(Member(MEMBER_ID, "a"), log_version=1)
@@ -161,6 +171,7 @@ def test_what_version_0_1_0_did_not_store_is_no_damage(tmp_path: Path) -> None:
     assert check_member(files.paths).verdict is CheckResult.OK
 
 
+@pytest.mark.slow
 def test_a_wrong_count_of_keys_is_named(files: MemberFiles) -> None:
     files.put_into_store(Table.COUNT, FIRST, BLOCK.pack(1_000, 1, 1))
     part = part_of(check_member(files.paths), "table count")
@@ -168,6 +179,7 @@ def test_a_wrong_count_of_keys_is_named(files: MemberFiles) -> None:
     assert mentions(part.differences[0], "block 1", "1000 keys")
 
 
+@pytest.mark.slow
 def test_a_flipped_bit_in_the_index_is_found_without_the_log(files: MemberFiles) -> None:
     store = files.paths.store_dir / "data.mdb"
     store.write_bytes(store.read_bytes().replace(b"key 17\xff\xff", b"key 1w\xff\xff"))
@@ -180,6 +192,7 @@ def test_a_flipped_bit_in_the_index_is_found_without_the_log(files: MemberFiles)
     )
 
 
+@pytest.mark.slow
 def test_only_the_first_differences_are_spelled_out(files: MemberFiles) -> None:
     for revision in range(10, 30):
         files.put_into_store(Table.REV, pack_key(revision, 0), b"garbage")
@@ -189,6 +202,7 @@ def test_only_the_first_differences_are_spelled_out(files: MemberFiles) -> None:
     assert "unreadable" in part.differences[0]
 
 
+@pytest.mark.slow
 def test_a_store_behind_the_log_is_compared_where_it_is(tmp_path: Path) -> None:
     files = MemberFiles(tmp_path)
     files.write_log(ENTRIES, commit=LAST)
@@ -199,6 +213,7 @@ def test_a_store_behind_the_log_is_compared_where_it_is(tmp_path: Path) -> None:
     assert part_of(report, "replay").facts["index"] == LAST
 
 
+@pytest.mark.slow
 def test_what_is_applied_is_committed_also_where_the_log_does_not_say_so(tmp_path: Path) -> None:
     files = MemberFiles(tmp_path)
     files.write_log(ENTRIES, commit=10)
@@ -217,6 +232,7 @@ def ahead(tmp_path: Path) -> MemberFiles:
     return files
 
 
+@pytest.mark.slow
 def test_a_store_ahead_of_the_log_is_compared_as_far_as_the_log_goes(tmp_path: Path) -> None:
     report = check_member(ahead(tmp_path).paths)
     assert report.verdict is CheckResult.OK, report
@@ -224,6 +240,7 @@ def test_a_store_ahead_of_the_log_is_compared_as_far_as_the_log_goes(tmp_path: P
     assert [part.name for part in report.parts] == ["log", "store", "hash", "table rev", "replay"]
 
 
+@pytest.mark.slow
 def test_a_difference_in_a_store_ahead_of_the_log_is_found(tmp_path: Path) -> None:
     files = ahead(tmp_path)
     files.put_into_store(Table.REV, pack_key(30, 0), None)
@@ -234,6 +251,7 @@ def test_a_difference_in_a_store_ahead_of_the_log_is_found(tmp_path: Path) -> No
     )
 
 
+@pytest.mark.slow
 def test_an_unfinished_compaction_is_no_difference(tmp_path: Path) -> None:
     files = MemberFiles(tmp_path)
     files.write_log(ENTRIES, commit=LAST)
@@ -243,6 +261,7 @@ def test_an_unfinished_compaction_is_no_difference(tmp_path: Path) -> None:
     assert files.contents() == before
 
 
+@pytest.mark.slow
 def test_an_entry_applied_with_another_term_than_was_committed(tmp_path: Path) -> None:
     files = MemberFiles(tmp_path)
     files.write_log(ENTRIES, commit=LAST)
@@ -253,6 +272,7 @@ def test_an_entry_applied_with_another_term_than_was_committed(tmp_path: Path) -
     assert f"applied entry {LAST} with term 2" in part_of(report, "comparison").summary
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("segment", [0, 1])
 def test_a_flipped_bit_in_the_log(files: MemberFiles, segment: int) -> None:
     files.flip_bit(files.segments()[segment], 1000)
@@ -265,6 +285,7 @@ def test_a_flipped_bit_in_the_log(files: MemberFiles, segment: int) -> None:
         part_of(report, "replay")
 
 
+@pytest.mark.slow
 def test_a_missing_segment(files: MemberFiles) -> None:
     files.segments()[1].unlink()
     part = part_of(check_member(files.paths), "log")
@@ -285,6 +306,7 @@ def checkpointed(tmp_path: Path) -> MemberFiles:
     return files
 
 
+@pytest.mark.slow
 def test_the_newest_checkpoint_and_the_log_lead_to_the_store(checkpointed: MemberFiles) -> None:
     before = checkpointed.contents()
     report = check_member(checkpointed.paths)
@@ -299,6 +321,7 @@ def test_the_newest_checkpoint_and_the_log_lead_to_the_store(checkpointed: Membe
     assert oldest.verdict is CheckResult.OK
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("offset", [5000, -10, -70])
 def test_a_flipped_bit_in_a_checkpoint(checkpointed: MemberFiles, offset: int) -> None:
     newest = max(checkpointed.paths.checkpoint_dir.iterdir())
@@ -311,12 +334,14 @@ def test_a_flipped_bit_in_a_checkpoint(checkpointed: MemberFiles, offset: int) -
     assert part_of(report, "table rev").verdict is CheckResult.OK
 
 
+@pytest.mark.slow
 def test_a_change_from_before_the_checkpoint_is_found_too(checkpointed: MemberFiles) -> None:
     checkpointed.put_into_store(Table.REV, pack_key(10, 0), None)
     part = part_of(check_member(checkpointed.paths), "table rev")
     assert part.differences[0].startswith("revision 10.0: store has nothing")
 
 
+@pytest.mark.slow
 def test_checkpoints_beside_a_damaged_log_are_verified(checkpointed: MemberFiles) -> None:
     checkpointed.flip_bit(checkpointed.segments()[-1], 700)
     report = check_member(checkpointed.paths)
@@ -324,6 +349,7 @@ def test_checkpoints_beside_a_damaged_log_are_verified(checkpointed: MemberFiles
     assert part_of(report, "checkpoint 30").verdict is CheckResult.OK
 
 
+@pytest.mark.slow
 def test_lost_checkpoints_are_missed(checkpointed: MemberFiles) -> None:
     for path in checkpointed.paths.checkpoint_dir.iterdir():
         path.unlink()
@@ -332,6 +358,7 @@ def test_lost_checkpoints_are_missed(checkpointed: MemberFiles) -> None:
     assert "no checkpoint" in part_of(report, "replay").summary
 
 
+@pytest.mark.slow
 def test_a_log_that_begins_late_without_a_checkpoint(files: MemberFiles) -> None:
     files.segments()[0].unlink()
     assert check_member(files.paths).verdict is CheckResult.CORRUPT
@@ -344,6 +371,7 @@ def test_a_store_that_a_start_would_discard_is_not_passed(files: MemberFiles) ->
     assert part_of(report, "replay").verdict is CheckResult.OK
 
 
+@pytest.mark.slow
 def test_a_store_file_that_was_cut_short(files: MemberFiles) -> None:
     path = files.paths.store_dir / "data.mdb"
     os.truncate(path, 8192)
@@ -352,6 +380,7 @@ def test_a_store_file_that_was_cut_short(files: MemberFiles) -> None:
     assert part_of(report, "replay").verdict is CheckResult.OK
 
 
+@pytest.mark.slow
 def test_a_log_that_makes_no_sense(tmp_path: Path) -> None:
     files = MemberFiles(tmp_path)
     broken = entry(LAST + 1)
@@ -376,6 +405,7 @@ def test_a_directory_without_a_log_cannot_be_checked(tmp_path: Path) -> None:
         check_member(MemberFiles(tmp_path).paths)
 
 
+@pytest.mark.slow
 def test_the_command_prints_a_table(files: MemberFiles) -> None:
     done = CliRunner().invoke(main, ["check", "--data-dir", str(files.paths.data_dir)])
     assert done.exit_code == ExitCode.OK, done.output
@@ -383,6 +413,7 @@ def test_the_command_prints_a_table(files: MemberFiles) -> None:
     assert f"entries 1 to {LAST}" in done.output
 
 
+@pytest.mark.slow
 def test_the_command_prints_json_and_its_own_code_for_corruption(files: MemberFiles) -> None:
     files.put_into_store(Table.REV, pack_key(10, 0), None)
     done = CliRunner().invoke(main, ["check", "--json", "--data-dir", str(files.paths.data_dir)])

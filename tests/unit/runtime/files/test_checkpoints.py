@@ -304,6 +304,7 @@ def remains(disk: MemoryFileSystem) -> Iterator[MemoryFileSystem]:
             yield disk.crash(keeps, names_kept=names_kept)
 
 
+@pytest.mark.slow
 def test_a_crash_at_any_call_loses_nothing_acknowledged() -> None:
     """Crash at every step of creating a checkpoint, marking it, cutting a segment and releasing segments."""
     total = calls_of_a_life()
@@ -318,6 +319,7 @@ def test_a_crash_at_any_call_loses_nothing_acknowledged() -> None:
             check(left, acknowledged)
 
 
+@pytest.mark.slow
 def test_the_crash_test_notices_a_mark_before_its_checkpoint_is_durable(
     monkeypatch: pytest.MonkeyPatch,
 ) -> None:

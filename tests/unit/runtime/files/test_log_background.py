@@ -174,6 +174,7 @@ def record_power_losses(scenario, seed, outcomes):
         writer.disk.sync_directory(DIRECTORY)
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("scenario", SCENARIOS)
 def test_acknowledged_entries_survive_a_power_loss_at_every_step(scenario):
     outcomes = {}
@@ -184,6 +185,7 @@ def test_acknowledged_entries_survive_a_power_loss_at_every_step(scenario):
         assert_recovers(disk, entries)
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("scenario", SCENARIOS)
 def test_a_restart_after_a_disk_failure_at_every_step_leaves_a_durable_log(scenario):
     for step in itertools.count(1):

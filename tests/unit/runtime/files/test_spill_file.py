@@ -12,6 +12,7 @@ from zetcd.runtime.files.checkpoints import CheckpointFiles
 from zetcd.runtime.files.spill_file import SpillFile
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("seed", range(8))
 def test_random_writes_and_spills_keep_the_content(seed):
     rng, disk, model = Random(seed), MemoryFileSystem(), bytearray()

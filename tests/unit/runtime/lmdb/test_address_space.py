@@ -10,6 +10,8 @@ import sys
 import textwrap
 from pathlib import Path
 
+import pytest
+
 from zetcd.core.mvcc.backend import Table
 from zetcd.runtime.lmdb.backend import LmdbBackend
 
@@ -35,6 +37,7 @@ def test_a_limit_on_address_space_leaves_a_quarter_to_the_process(tmp_path: Path
     assert (tmp_path / "copy").stat().st_mode & 0o777 == 0o700
 
 
+@pytest.mark.slow
 def test_a_copy_that_cannot_be_mapped_is_an_error_of_the_system(tmp_path: Path) -> None:
     """Callers handle an operating system error by abandoning the copy and continuing."""
     code = f"""

@@ -51,6 +51,7 @@ def test_a_reader_before_the_writer_is_told_to_come_back(tmp_path: Path) -> None
         LmdbBackend(tmp_path, map_bytes=MAP_BYTES, readonly=True)
 
 
+@pytest.mark.slow
 def test_another_process_sees_what_is_committed(backend: LmdbBackend, tmp_path: Path) -> None:
     with backend.write() as transaction:
         transaction.table(Table.META).put(b"k", b"1")

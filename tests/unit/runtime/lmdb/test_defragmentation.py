@@ -92,6 +92,7 @@ def change(transaction: WriteTransaction, each: tuple[Table, str, bytes, bytes])
         table.put(key, value)
 
 
+@pytest.mark.slow
 @given(
     before=st.lists(CHANGES, max_size=40),
     meanwhile=st.lists(st.lists(CHANGES, max_size=4), max_size=20),

@@ -226,6 +226,7 @@ def print_usage(directory):
         sys.stdout.write(f"{mmap.PAGESIZE} {backend.size().used_bytes}")
 
 
+@pytest.mark.slow
 @pytest.mark.skipif(not shutil.which("cc"), reason="imitating large pages needs a C compiler")
 @pytest.mark.parametrize("page", [16_384, 65_536])
 def test_values_are_compressed_whatever_the_page_size(tmp_path, page):

@@ -8,6 +8,8 @@ import subprocess
 import sys
 import time
 
+import pytest
+
 from tests.environment import build_variables
 from tests.waiting import wait_until
 from zetcd.runtime.processes.process import is_stopped, process_age_seconds
@@ -82,6 +84,7 @@ def test_only_a_stopped_or_ended_process_is_stopped() -> None:
     assert is_stopped(process.pid)
 
 
+@pytest.mark.slow
 def test_a_policy_that_somebody_has_chosen_is_left_alone() -> None:
     program = "import os; from zetcd.runtime.processes.process import *; {}; print(os.sched_getscheduler(0))"
     reset = "os.sched_setscheduler(0, os.SCHED_OTHER, os.sched_param(0))"

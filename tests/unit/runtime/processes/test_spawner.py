@@ -59,6 +59,7 @@ def events(spawner: Spawner, count: int) -> list[SpawnerEvent]:
     return found
 
 
+@pytest.mark.slow
 def test_reports_the_pid_before_the_exit_code(spawner: Spawner) -> None:
     spawner.spawn("exit", 7)
     forked, exited = events(spawner, 2)
@@ -66,6 +67,7 @@ def test_reports_the_pid_before_the_exit_code(spawner: Spawner) -> None:
     assert exited == (EventKind.EXITED, forked.value, 7)
 
 
+@pytest.mark.slow
 def test_many_requests_are_answered_one_by_one(spawner: Spawner) -> None:
     for number in range(20):
         spawner.spawn("exit", number)

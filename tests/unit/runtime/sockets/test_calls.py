@@ -58,6 +58,7 @@ def test_a_closed_socket_is_an_error(pair):
         assert raised.value.errno == zmq.ENOTSOCK
 
 
+@pytest.mark.slow
 def test_calls_leave_no_objects_behind(pair):
     inbox, sender = pair()
     before = sys.getallocatedblocks()

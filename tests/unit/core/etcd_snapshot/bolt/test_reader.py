@@ -20,6 +20,7 @@ WHOLE = written({b"empty": [], b"key": PAIRS, b"one": [(b"big", bytes(20_000))]}
 EXPECTED = everything(WHOLE)
 
 
+@pytest.mark.slow
 @given(st.integers(0, len(WHOLE) * 8 - 1))
 @settings(max_examples=300, deadline=None)
 def test_a_flipped_bit_raises_nothing_but_corruption(bit: int) -> None:
@@ -29,6 +30,7 @@ def test_a_flipped_bit_raises_nothing_but_corruption(bit: int) -> None:
         everything(bytes(damaged))
 
 
+@pytest.mark.slow
 @given(st.lists(st.tuples(st.integers(0, len(WHOLE) - 1), st.binary(max_size=9)), max_size=4))
 @settings(max_examples=200, deadline=None)
 def test_scribbles_raise_nothing_but_corruption(scribbles: list[tuple[int, bytes]]) -> None:

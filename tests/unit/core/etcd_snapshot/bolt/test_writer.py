@@ -19,6 +19,7 @@ PAIRS = st.dictionaries(
 ).map(lambda pairs: sorted(pairs.items()))
 
 
+@pytest.mark.slow
 @given(st.dictionaries(st.binary(min_size=1, max_size=12), PAIRS, max_size=5))
 @settings(deadline=None, max_examples=60)
 def test_what_is_written_is_read(buckets: dict[bytes, list[tuple[bytes, bytes]]]) -> None:

@@ -261,6 +261,7 @@ def test_requests_behind_each_other_are_served_one_after_the_other() -> None:
     assert second.token != first.token
 
 
+@pytest.mark.slow
 def test_thousands_of_refused_requests_at_once() -> None:
     browser = Browser()
     assert browser.say("GET / HTTP/1.1\r\nHost: a\r\n\r\n" * 5000) == []
