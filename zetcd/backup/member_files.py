@@ -17,9 +17,10 @@ from zetcd.core.checkpoint.checkpoint_format import CheckpointName
 from zetcd.errors import CorruptCheckpoint, NotCapable
 from zetcd.messages.raft import SnapshotMetadata
 from zetcd.offline.scratch import scratch_directory
-from zetcd.runtime.files.checkpoints import TABLES_NAME, CheckpointFiles
+from zetcd.runtime.files.checkpoints import CheckpointFiles
 from zetcd.runtime.lmdb.backend import LmdbBackend
 from zetcd.runtime.lmdb.checkpoint import describe_tables
+from zetcd.runtime.lmdb.file_names import TABLES_NAME
 from zetcd.runtime.lmdb.trust import is_trusted
 
 #: A placeholder for `is_trusted`. It never matches a running member, so the store is only trusted after a clean

@@ -63,9 +63,10 @@ from zetcd.core.checkpoint.checkpoint_format import CheckpointInfo, CheckpointNa
 from zetcd.errors import ArchiveMismatch, CorruptArchive, CorruptCheckpoint, NotArchived
 from zetcd.messages.raft import LogEntry
 from zetcd.runtime.files.checkpoint_tables import write_store
-from zetcd.runtime.files.checkpoints import TABLES_NAME, CheckpointFiles, Verification, read_info
+from zetcd.runtime.files.checkpoints import CheckpointFiles, Verification, read_info
 from zetcd.runtime.files.durable import OSFileSystem
 from zetcd.runtime.lmdb.checkpoint import store_factory
+from zetcd.runtime.lmdb.file_names import TABLES_NAME
 
 #: The number of bytes of a base backup to read per request.
 _READ_BYTES: Final = 4 * 1024 * 1024

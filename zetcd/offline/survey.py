@@ -32,11 +32,12 @@ from zetcd.offline.check.log_check import LogContent, Progress, no_progress, rea
 from zetcd.offline.check.member_lock import MemberPaths
 from zetcd.offline.check.store import open_store, probe
 from zetcd.offline.log_salvage import intact_parts, run_of
-from zetcd.runtime.files.checkpoints import TABLES_NAME, CheckpointFiles
+from zetcd.runtime.files.checkpoints import CheckpointFiles
 from zetcd.runtime.files.damaged_files import DAMAGED_NAME
 from zetcd.runtime.files.durable import OSFileSystem
 from zetcd.runtime.files.stamps import MemberDirectories, is_overwritten
 from zetcd.runtime.lmdb import trust as lmdb_trust
+from zetcd.runtime.lmdb.file_names import TABLES_NAME
 from zetcd.runtime.processes.process import die_with_parent
 
 ALTERNATIVES_HINT: Final = (

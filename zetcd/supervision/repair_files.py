@@ -21,10 +21,11 @@ from zetcd.core.checkpoint.checkpoint_format import CheckpointName, parse_name
 from zetcd.core.repair.policy import Ledger, Move
 from zetcd.errors import CorruptCheckpoint, WalCorruption
 from zetcd.messages.damage import Part
-from zetcd.runtime.files.checkpoints import TABLES_NAME, CheckpointFiles
+from zetcd.runtime.files.checkpoints import CheckpointFiles
 from zetcd.runtime.files.damaged_files import DAMAGED_NAME, set_aside, set_log_aside
 from zetcd.runtime.files.durable import FileSystem
 from zetcd.runtime.files.log_scan import BatchFound, Gap, LogScan
+from zetcd.runtime.lmdb.file_names import TABLES_NAME
 from zetcd.runtime.lmdb.places import StoreDirectories, active_dir_of
 from zetcd.telemetry import log as telemetry
 

@@ -7,7 +7,7 @@ from typing import Final
 
 from zetcd.config import Config
 from zetcd.messages.damage import DamageFound, Part
-from zetcd.runtime.files.checkpoints import TABLES_NAME
+from zetcd.runtime.lmdb.file_names import TABLES_NAME
 
 _STORE_FILES: Final = (TABLES_NAME, "lock.mdb")
 _INTERVAL_SECONDS: Final = 1.0

@@ -20,6 +20,7 @@ from zetcd.messages.damage import DamageFound, Part
 from zetcd.runtime.files.durable import FileSystem, OSFileSystem
 from zetcd.runtime.lmdb import trust as lmdb_trust
 from zetcd.runtime.lmdb.failures import disk_failure, is_damage
+from zetcd.runtime.lmdb.file_names import TABLES_NAME
 from zetcd.runtime.lmdb.placement import record_tmpfs_failure
 from zetcd.runtime.lmdb.places import active_dir_of
 
@@ -27,7 +28,7 @@ from zetcd.runtime.lmdb.places import active_dir_of
 def store_failed(config: Config, error: lmdb.Error) -> ExitCode:
     """Log a fatal store error, and return the exit code for the actor's process."""
     log = structlog.get_logger()
-    failure = disk_failure(error, active_dir_of(config) / "data.mdb")
+    failure = disk_failure(error, active_dir_of(config) / TABLES_NAME)
     if failure is not None:
         log.error("actor stopped", error=failure.text, detail=str(failure))
         return failure.exit_code

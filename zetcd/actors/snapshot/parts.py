@@ -39,9 +39,9 @@ from zetcd.messages.snapshot import (
     SnapshotFrame,
 )
 from zetcd.runtime.clock import Clock
-from zetcd.runtime.files.checkpoints import TABLES_NAME
 from zetcd.runtime.files.gradual_removal import GradualFileSystem
 from zetcd.runtime.files.write_behind import Sweep
+from zetcd.runtime.lmdb.file_names import TABLES_NAME
 from zetcd.runtime.mailbox import Address, Mailbox
 from zetcd.runtime.peers.snapshot_lanes import SnapshotLanes
 from zetcd.telemetry.metrics import histogram_sample, sample

@@ -12,8 +12,8 @@ import shutil
 from pathlib import Path
 from typing import Final
 
-from zetcd.runtime.files.checkpoints import TABLES_NAME
 from zetcd.runtime.files.durable import FileSystem
+from zetcd.runtime.lmdb.file_names import TABLES_NAME
 from zetcd.runtime.lmdb.placement import replaced_stores
 
 #: How long readers are given to switch to the new file. A reader that takes longer can keep using the file that it

@@ -53,6 +53,7 @@ from zetcd.runtime.files.durable import OSFileSystem
 from zetcd.runtime.files.stamps import MemberDirectories, is_overwritten
 from zetcd.runtime.lmdb import trust as lmdb_trust
 from zetcd.runtime.lmdb.backend import LmdbBackend
+from zetcd.runtime.lmdb.file_names import TABLES_NAME
 
 #: The maximum number of history records to remove per transaction when compacting a temporary copy of the store.
 _RECORDS_PER_STEP: Final = 10_000
@@ -145,7 +146,7 @@ class _Check:
         """Open the store if it exists and the member would trust it at startup."""
         directory = self.paths.store_dir
         reason = ""
-        if not (directory / "data.mdb").exists():
+        if not (directory / TABLES_NAME).exists():
             reason = (
                 "no store found; it will be rebuilt from the checkpoint and log on the next startup"
             )
@@ -258,7 +259,7 @@ class _Check:
             return store
         directory = self.scratch / "compacted"
         directory.mkdir()
-        shutil.copyfile(self.paths.store_dir / "data.mdb", directory / "data.mdb")
+        shutil.copyfile(self.paths.store_dir / TABLES_NAME, directory / TABLES_NAME)
         copy = LmdbBackend(directory, map_bytes=MAP_BYTES_MIN, keys=store.keys)
         self.stack.callback(copy.close)
         state = _state_of(copy)

@@ -40,6 +40,7 @@ from zetcd.runtime.files.damaged_files import BEFORE_RECOVERY_NAME
 from zetcd.runtime.files.durable import OSFileSystem
 from zetcd.runtime.files.etcd_files import block_etcd, has_etcd_store
 from zetcd.runtime.files.history_file import HISTORY_NAME
+from zetcd.runtime.lmdb.file_names import TABLES_NAME
 
 
 class Stamp(msgspec.Struct, frozen=True):
@@ -182,7 +183,7 @@ def _problem_without_log(parts: MemberDirectories, log: Stamp | None, member: St
     is_foreign = member is not None and (log is None or log.id != member.id)
     if is_foreign or any(parts.member_dir.glob("snap/*.checkpoint")):
         left = f"{parts.member_dir} belongs to {member or 'a member that has run'}"
-    elif member is None and (parts.store_dir / "data.mdb").exists():
+    elif member is None and (parts.store_dir / TABLES_NAME).exists():
         left = f"{parts.store_dir} contains a store from a previous run"
     else:
         return ""

@@ -18,6 +18,7 @@ from typing import Final, TypedDict, Unpack
 import lmdb
 
 from zetcd.errors import ConfigError
+from zetcd.runtime.lmdb.file_names import TABLES_NAME
 
 #: py-lmdb provides two engines with different page layouts. zetcd parses pages in the LMDB 0.9 layout, so it always
 #: selects that engine.
@@ -62,7 +63,7 @@ def open_mapped(
         # access it. If mkdir fails, LMDB reports the error later.
         with suppress(OSError):
             path.mkdir(mode=0o700)
-    file = path / "data.mdb" if options["subdir"] else path
+    file = path / TABLES_NAME if options["subdir"] else path
     # Leave room for growth even if the file is already larger than expected.
     size = min(max(map_bytes, 2 * _size_of(file)), _address_space())
     while True:

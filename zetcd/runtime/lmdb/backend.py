@@ -41,6 +41,7 @@ from zetcd.runtime.lmdb.encoded_table import (
     encoded_table,
 )
 from zetcd.runtime.lmdb.failures import damage, disk_failure
+from zetcd.runtime.lmdb.file_names import TABLES_NAME
 from zetcd.runtime.lmdb.pages import free_pages
 from zetcd.runtime.lmdb.read_ahead import ReadAhead
 from zetcd.runtime.lmdb.table import LmdbReadTable, LmdbWriteTable, Pair
@@ -86,7 +87,7 @@ class LmdbBackend:
                 caller should retry.
             OSError: the file has no writer and does not fit in the remaining address space.
         """
-        self._file = directory if is_file else directory / "data.mdb"
+        self._file = directory if is_file else directory / TABLES_NAME
         self._readonly = readonly
         self.keys = keys
         inode = inode_of(directory) if readonly else 0

@@ -24,6 +24,7 @@ from zetcd.errors import DiskFailed
 from zetcd.messages.health import Shortage
 from zetcd.runtime.files.runtime_directory import make_private_directory
 from zetcd.runtime.lmdb import trust as lmdb_trust
+from zetcd.runtime.lmdb.file_names import TABLES_NAME
 from zetcd.runtime.lmdb.memory_budget import (
     MemoryBudget,
     budget_of,
@@ -33,7 +34,6 @@ from zetcd.runtime.lmdb.memory_budget import (
 )
 from zetcd.runtime.lmdb.places import (
     SNAPSHOT_USE_NAME,
-    TABLES_NAME,
     StoreDirectories,
     remove,
     reserve_lock,

@@ -34,9 +34,9 @@ from zetcd.runtime.files.durable import OSFileSystem, ReadFailed
 from zetcd.runtime.files.history_file import read_history
 from zetcd.runtime.files.synced_end import SYNCED_NAME
 from zetcd.runtime.lmdb import trust as lmdb_trust
+from zetcd.runtime.lmdb.file_names import TABLES_NAME
 from zetcd.runtime.lmdb.saved_file import CHECKSUM_NAME, TEMP_NAME, load_file, save_file
 
-TABLES_NAME: Final = "data.mdb"
 #: A sparse file in the memory directory. Its size is the amount of memory that snapshots for clients are using.
 SNAPSHOT_USE_NAME: Final = "snapshot-use"
 _LOCK_NAME: Final = "lock.mdb"

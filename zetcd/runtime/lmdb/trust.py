@@ -34,10 +34,10 @@ from urllib.parse import quote, unquote
 
 from zetcd.common.scalars import Index
 from zetcd.runtime.files.durable import File, FileSystem, OSFileSystem
+from zetcd.runtime.lmdb.file_names import TABLES_NAME
 from zetcd.runtime.processes.shortage import is_shortage
 
 _MARKER: Final = "trust"
-_TABLES: Final = "data.mdb"
 _SENTINEL: Final = "sentinel"
 _CLEAN: Final = "clean"
 _RESTORE: Final = "restore"
@@ -244,10 +244,10 @@ def mark_open(directory: Path) -> None:
 
 def _is_on_disk(directory: Path, files: FileSystem) -> bool:
     """Return whether the store file exists and can be synced. The sync detects earlier writeback failures."""
-    if _TABLES not in files.list_names(str(directory)):
+    if TABLES_NAME not in files.list_names(str(directory)):
         return False
     try:
-        file = files.open(str(directory / _TABLES))
+        file = files.open(str(directory / TABLES_NAME))
     except OSError as error:
         if is_shortage(error):
             raise
