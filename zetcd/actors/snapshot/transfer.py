@@ -173,9 +173,12 @@ class SnapshotTransfer:
 
     def fetch(self, offer: InstallSnapshot, now: float) -> None:
         """Fetch an offered snapshot, unless there is an intact local copy or a transfer is already in progress."""
+        if self._is_superseded_by(offer):
+            self._end_local_check()
+            self._stop_fetch()
         if self._receiver is not None:
             # Let the current transfer continue. It will finish sooner than a new one would, regardless of which
-            # snapshot is being offered.
+            # snapshot its sender is offering now.
             self._receiver.offer = self._newer_offer(self._receiver.offer, offer)
         elif self._local_copy is not None:
             self._local_copy = self._local_copy._replace(
@@ -185,6 +188,19 @@ class SnapshotTransfer:
             self._begin_local_check(offer, now)
         else:
             self._begin_fetch(offer, now)
+
+    def _is_superseded_by(self, offer: InstallSnapshot) -> bool:
+        """Return whether ``offer`` comes from a later leader, and the current work cannot satisfy it.
+
+        The raft core ignores the offer of an earlier term, and the former leader may never send the rest of its file.
+        """
+        work = self._receiver or self._local_copy
+        if work is None or offer.term <= work.offer.term:
+            return False
+        needs_sender = self._receiver is not None and not self._verifying
+        return offer.snapshot != work.offer.snapshot or (
+            needs_sender and offer.sender != work.offer.sender
+        )
 
     def _begin_fetch(self, offer: InstallSnapshot, now: float) -> None:
         if not offer.source_urls:
@@ -241,7 +257,9 @@ class SnapshotTransfer:
     @staticmethod
     def _newer_offer(current: InstallSnapshot, offer: InstallSnapshot) -> InstallSnapshot:
         """Choose which offer to respond to. The same snapshot can be offered again in a later term."""
-        return offer if offer.snapshot == current.snapshot else current
+        return (
+            offer if offer.snapshot == current.snapshot and offer.term >= current.term else current
+        )
 
     def _advance_fetch(self, receiver: Receiver, incoming: IncomingCheckpoint, now: float) -> None:
         for response in self._fetcher.receive(_FRAMES_PER_ITERATION_MAX):

@@ -260,3 +260,32 @@ def test_a_transfer_that_ends_lets_go_of_its_files(bench: Bench) -> None:
     bench.follower.transfer.close()
     assert bench.follower.transfer.wake_at() > 0.0
     assert bench.follower.fetched() == []
+
+
+@pytest.mark.parametrize("index", [10, 20, 30])
+def test_a_later_leaders_offer_ends_the_wait_for_a_lost_sender(bench, index):
+    snapshot, gone = replace(bench.offer.snapshot, index=index), "tcp://127.0.0.1:1"
+    lost = InstallSnapshot(3, 1, 1, snapshot, (gone,))
+    bench.offer = replace(bench.offer, term=2)
+    for offer in (lost, bench.offer, lost):
+        bench.wire.requests.clear()
+        bench.follower.transfer.fetch(offer, bench.clock.now())
+        bench.follower.transfer.advance(bench.clock.now())
+    assert bench.wire.connected == [gone, URL]
+    assert bench.run() == SnapshotFetched(bench.offer)
+    bench.assert_whole()
+
+
+def test_a_reelected_leaders_transfer_continues(bench):
+    bench.follower.transfer.fetch(bench.offer, bench.clock.now())
+    bench.follower.transfer.advance(bench.clock.now())
+    bench.offer = replace(bench.offer, term=2)
+    assert bench.run() == SnapshotFetched(bench.offer)
+    assert bench.wire.connected == [URL]
+
+
+def test_a_later_leaders_offer_ends_the_check_of_another_local_copy(bench):
+    local = bench.follower.make(10).description.snapshot
+    bench.follower.transfer.fetch(replace(bench.offer, snapshot=local), bench.clock.now())
+    bench.offer = replace(bench.offer, term=2)
+    assert bench.run() == SnapshotFetched(bench.offer)
