@@ -57,8 +57,29 @@ class LeaderTasks:
         if info.role is not Role.LEADER or self._applier.role.is_restricted:
             lessor.demote()
         elif is_new_term or not was_primary:
-            # Extend the leases, because no client could renew them while there was no leader.
-            lessor.promote(now, self._config.election_timeout / 1000)
+            self._promote(now)
+
+    def advance(self, now: float) -> None:
+        """Start the lease timers again if this leader has just caught up, and do the work that is due."""
+        if self._applier.lessor.is_provisional and self._has_caught_up():
+            self._promote(now)
+        if len(self.queries):
+            self.respond(now)
+        if now >= self.propose_at:
+            self.propose(now)
+
+    def _promote(self, now: float) -> None:
+        # Extend the leases, because no client could renew them while there was no leader.
+        grace = self._config.election_timeout / 1000
+        self._applier.lessor.promote(now, grace, is_provisional=not self._has_caught_up())
+
+    def _has_caught_up(self) -> bool:
+        """Return whether the store has the term's first entry and, after a rebuild, all that it had before.
+
+        Until then, renewals wait, and an unapplied entry could still extend a lease.
+        """
+        state, info = self._applier.state, self.info
+        return state.applied_term >= info.term and state.consistent_index >= (info.serves_from or 0)
 
     def respond(self, now: float, backlog: Backlog | None = None) -> None:
         """Respond to the lease queries that are ready.
@@ -78,8 +99,7 @@ class LeaderTasks:
             self.propose_at = now
             return
         self.propose_at = now + self._config.apply.lease_expiry_interval
-        if applier.state.applied_term < self.info.term:
-            # An unapplied entry from a previous leader could still extend a lease.
+        if not self._has_caught_up():
             return
         proposals = lease_proposals(
             applier.lessor, term=self.info.term, now=now, limits=self._limits

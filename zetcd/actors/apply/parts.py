@@ -84,16 +84,10 @@ def leases_part(duties: LeaderTasks) -> Part:
         if neighbour == RAFT:
             duties.raft_started()
 
-    def advance(now: float) -> None:
-        if len(duties.queries):
-            duties.respond(now)
-        if now >= duties.propose_at:
-            duties.propose(now)
-
     return Part(
         {LeaderInfo: timed(duties.leader_changed), LeaderQuery: plain(duties.queries.step)},
         neighbour_started=started,
-        advance=advance,
+        advance=duties.advance,
         wake_at=lambda: 0.0 if duties.queries.has_more else duties.propose_at,
     )
 

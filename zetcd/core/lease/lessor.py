@@ -143,7 +143,7 @@ class Lessor:
         - While the lessor is primary, each lease either has a running timer and is in the expiry queue, or is waiting
           for its timer to start. Otherwise, no timers are running and both queues are empty.
         - A lease's TTL is measured from the time of the lessor's promotion, even if its timer is started later.
-        - A lease is never reported as expired before its expiry time.
+        - A lease is never reported as expired before its expiry time, or while the promotion is provisional.
     """
 
     __slots__ = (
@@ -152,6 +152,7 @@ class Lessor:
         "_expiry_queue",
         "_promoted",
         "_promotion",
+        "_provisional",
         "_started",
         "_unstarted",
         "is_primary",
@@ -173,6 +174,8 @@ class Lessor:
         #: Incremented on every promotion and demotion. A lease's timer is running only if its ``promotion`` field
         #: equals this value.
         self._promotion = 1
+        #: The value of ``_promotion`` at the latest provisional promotion.
+        self._provisional = -1
         #: ``_promoted`` is the time at which this member last became leader. TTLs are measured from ``_started``, which
         #: is that time plus a grace period.
         self._promoted = self._started = 0.0
@@ -271,19 +274,28 @@ class Lessor:
 
     # --- local state on the leader ---
 
-    def promote(self, now: float, extend_seconds: float) -> None:
+    def promote(self, now: float, extend_seconds: float, *, is_provisional: bool = False) -> None:
         """Make this lessor the primary and start the first batch of lease timers. `start_more` starts the rest.
 
         Args:
             now: The current monotonic time.
             extend_seconds: A grace period of one election timeout that is added to each TTL, to cover the time
             during which clients could not renew their leases.
+            is_provisional: Whether clients may still be unable to renew. If so, no lease expires until the next
+            promotion has started the timers again.
         """
         self.demote()
         self.is_primary = True
+        if is_provisional:
+            self._provisional = self._promotion
         self._promoted, self._started = now, now + extend_seconds
         self._unstarted = list(reversed(self.leases))
         self.start_more()
+
+    @property
+    def is_provisional(self) -> bool:
+        """Whether this lessor renews leases, but lets none expire yet."""
+        return self._promotion == self._provisional
 
     def start_more(self) -> bool:
         """Start the next batch of lease timers after a promotion, and return whether any remain to be started."""
@@ -304,7 +316,12 @@ class Lessor:
         """Reset a lease to its granted TTL. The lessor must be primary."""
         assert self.is_primary, "only the leader may renew a lease"
         lease = self._get_and_start(lease_id)
-        if lease is None or lease.is_expiring or lease.is_inherited or _has_expired(lease, now):
+        if (
+            lease is None
+            or lease.is_expiring
+            or lease.is_inherited
+            or self._has_expired(lease, now)
+        ):
             return Renewal(0)
         self.renewed_count += 1
         self._set_expiry(lease, lease.granted_ttl, now)
@@ -327,9 +344,10 @@ class Lessor:
                 else TimeToLive(stopped.granted_ttl, stopped.granted_ttl)
             )
         lease = self._get_and_start(lease_id)
-        if lease is None or lease.expiry is None or _has_expired(lease, now):
+        if lease is None or lease.expiry is None or self._has_expired(lease, now):
             return TimeToLive(-1, 0)
-        return TimeToLive(int(lease.expiry - now), lease.granted_ttl)
+        least = lease.ttl_after_promotion if self.is_provisional else 0
+        return TimeToLive(max(int(lease.expiry - now), least), lease.granted_ttl)
 
     def expired(self, now: float, limit: int) -> list[LeaseID]:
         """Return up to ``limit`` expired leases, earliest first. The caller should propose revoking them.
@@ -337,6 +355,7 @@ class Lessor:
         Once a lease has been returned, it can no longer be renewed. If it still exists after the retry interval, it is
         returned again in case the proposal was lost.
         """
+        assert not self.is_provisional, "a provisional lessor must not end leases"
         due = self._expiry_queue.pop_due(now, limit)
         for lease_id in due:
             lease = self.leases[lease_id]
@@ -351,7 +370,7 @@ class Lessor:
         checkpoints: list[LeaseCheckpoint] = []
         for lease_id in self._checkpoint_queue.pop_due(now, limit):
             lease = self.leases[lease_id]
-            if lease.expiry is None or lease.is_expiring or _has_expired(lease, now):
+            if lease.expiry is None or lease.is_expiring or self._has_expired(lease, now):
                 continue
             # Round up so that a new leader never underestimates the remaining time.
             remaining_ttl = ceil(lease.expiry - now)
@@ -386,10 +405,14 @@ class Lessor:
         """Look up a lease and start its timer if necessary. Return None if the lease does not exist."""
         lease = self.leases.get(lease_id)
         if lease is not None and not self._is_running(lease):
+            # A renewal during a provisional promotion may have promised more than the lease's checkpoint gives.
+            promised = lease.expiry if lease.promotion == self._provisional else None
             lease.promotion = self._promotion
             lease.is_expiring, lease.is_checkpointing, lease.checkpointing_ttl = False, False, 0
             seconds = self._expiring_in_second.take(lease.ttl_after_promotion)
             self._set_expiry(lease, self._started - self._promoted + seconds, self._promoted)
+            if promised is not None and promised > self._started + seconds:
+                self._set_expiry(lease, promised - self._promoted, self._promoted)
         return lease
 
     def _set_expiry(self, lease: Lease, seconds: float, now: float) -> None:
@@ -406,7 +429,6 @@ class Lessor:
         else:
             self._checkpoint_queue.remove(lease.id)
 
-
-def _has_expired(lease: Lease, now: float) -> bool:
-    """Return whether a lease's timer has run out."""
-    return lease.expiry is not None and lease.expiry <= now
+    def _has_expired(self, lease: Lease, now: float) -> bool:
+        """Return whether a lease's timer has run out."""
+        return lease.expiry is not None and lease.expiry <= now and not self.is_provisional

@@ -239,3 +239,23 @@ def test_a_loaded_lease_does_not_run() -> None:
     lease = Lease(7, 60)
     assert lease.expiry is None
     assert not lease.is_expiring
+
+
+def test_a_provisional_leader_renews_a_lease_however_late(leader):
+    leader.grant(7, 10, 0.0)
+    leader.promote(0.0, 1.0, is_provisional=True)
+    assert leader.time_to_live(7, 60.0) == TimeToLive(10, 10)
+    assert leader.renew(7, 60.0) == Renewal(10)
+    leader.promote(90.0, 1.0)
+    assert (leader.expired(100.9, 5), leader.expired(101.0, 5)) == ([], [7])
+    leader.check()
+
+
+def test_starting_the_timers_again_keeps_what_a_provisional_renewal_gave(leader):
+    for lease in (7, 8):
+        leader.grant(lease, 50, 0.0)
+        leader.checkpoint(lease, 5)
+    leader.promote(0.0, 1.0, is_provisional=True)
+    leader.renew(7, 10.0)
+    leader.promote(20.0, 1.0)
+    assert (leader.expired(59.9, 5), leader.expired(60.0, 5)) == ([8], [7])
