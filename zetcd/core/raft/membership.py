@@ -111,17 +111,20 @@ def _would_lose_quorum(r: Raft, change: ConfChange) -> bool:
     A new voter cannot vote until this leader has admitted it (`recovery`). In the meantime, the other voters must be
     able to elect a leader without the new voter. They must therefore be reachable and must have acknowledged entries to
     this leader. A two-voter cluster is exempt, provided that no other voter change is in progress.
+
+    Only a leader can admit a log, so a removal must also leave a majority that is known to be admitted. Otherwise, the
+    cluster might never elect a leader again, even with all members running.
     """
-    conf = r.conf
-    counting = {
-        r.node_id,
-        *(
-            peer
-            for peer, each in r.progress.items()
-            if each.recent_active and each.match_index and not each.recovering_log_id
-        ),
-    }
+    conf, progress = r.conf, r.progress
+    peers = [
+        peer for peer, each in progress.items() if each.match_index and not each.recovering_log_id
+    ]
+    admitted = {r.node_id, *peers}
+    counting = {r.node_id, *(peer for peer in peers if progress[peer].recent_active)}
     voters = next_conf_state(conf, change).voters
+    removes_vote = 2 < len(voters) < len(conf.voters) and change.node_id in admitted
+    if removes_vote and not quorum.has_majority(voters, admitted):
+        return True
     if change.type == ConfChangeType.ADD_NODE and len(voters) > max(2, len(conf.voters)):
         return not quorum.has_majority(voters, counting)
     is_own_end = change.type == ConfChangeType.REMOVE_NODE and change.node_id == r.node_id

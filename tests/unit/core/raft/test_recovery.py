@@ -4,6 +4,8 @@ from __future__ import annotations
 
 from dataclasses import replace
 
+import pytest
+
 from tests.unit.core.raft.nodes import (
     absorb,
     acknowledge,
@@ -390,6 +392,20 @@ def test_of_three_members_two_votes_are_needed_whoever_is_recovering() -> None:
     node.step(VoteResp(2, 1, node.term, rejected=True, is_recovering=True))
     persist(node)
     assert not node.is_leader
+
+
+@pytest.mark.parametrize(("removed", "must_wait"), [(1, True), (2, True), (5, False)])
+def test_a_removal_leaves_a_majority_that_is_known_to_be_admitted(removed, must_wait) -> None:
+    """If members 4 and 5 have new logs, two admitted voters of four could never elect a leader to admit them."""
+    node = leader_of(replace(start_of(), conf_state=ConfState((1, 2, 3, 4, 5))))
+    acknowledge(node, node.status().last_index, 2, 3)
+    persist(node)
+    removal = [(EntryType.CONF_CHANGE, encode(ConfChange(ConfChangeType.REMOVE_NODE, removed)))]
+    if must_wait:
+        assert node.propose(removal) is not None
+        acknowledge(node, node.status().last_index, 4)
+        persist(node)
+    assert node.propose(removal) is None
 
 
 def test_a_voter_is_added_only_if_the_present_ones_are_enough_to_elect_a_leader() -> None:
