@@ -22,6 +22,8 @@ class MemoryMailbox:
         self.incarnation = incarnation
         self._post = post
         self.has_more = False
+        #: The receivers whose outboxes reject messages.
+        self.full: set[Address] = set()
         self._known: dict[Address, int] = {}
         self.inbox: deque[tuple[Address, int, int, Message]] = deque()
         post.register(self)
@@ -29,7 +31,7 @@ class MemoryMailbox:
     def send(self, to: Address, message: Message) -> bool:
         """Send a message, preserving order. Return False if the receiver has not sent `Hello` yet."""
         known = self._known.get(to, 0)
-        if known == 0:
+        if known == 0 or to in self.full:
             return False
         self._post.deliver(self, to, known, message)
         return True

@@ -81,6 +81,7 @@ from zetcd.messages.node import (
 )
 from zetcd.messages.raft import (
     Append,
+    BoundProposal,
     ForwardProposal,
     Heartbeat,
     InstallSnapshot,
@@ -103,6 +104,7 @@ from zetcd.messages.storage import (
     LogReadResp,
     WalState,
 )
+from zetcd.runtime.lmdb.memory_budget import wal_window_bytes
 from zetcd.runtime.mailbox import Address
 from zetcd.runtime.peers.links import (
     KIND_CONTROL,
@@ -226,7 +228,7 @@ class RaftActor(Actor):
         self._changes = MemberChanges(config, self._peers, links, self._route)
         self._reads = Reads(setting, links, self._route, self._metrics)
         self._feed = ApplyFeed(self.mailbox, self._ticker.seconds)
-        self._writes = WalFeed(self.mailbox, config.raft.unstable_bytes_max // 2)
+        self._writes = WalFeed(self.mailbox, wal_window_bytes(config))
         self._stop_at = self._no_successor_at = 0.0
         self._release = RaftLogRelease(lambda release: self.mailbox.send(WAL, release))
         self._snapshots = Snapshots(config, self.mailbox, self._peers)
@@ -409,7 +411,7 @@ class RaftActor(Actor):
         if is_control:
             if self._peers.is_same_history(core, frame.sender, message, now):
                 self._on_peer_control(message)
-        elif type(message) is ForwardProposal:
+        elif type(message) is BoundProposal or type(message) is ForwardProposal:
             self._proposals.add_forwarded(message)
         elif type(message) is InstallSnapshot:
             self._snapshots.handle_offer(core, message)

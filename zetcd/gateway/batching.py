@@ -9,8 +9,8 @@ retry writes, so, as in etcd, their requests remain queued until a leader is ele
 handled in the same way when the raft actor has reached one of its limits.
 
 Invariants
-    - Each request belongs to exactly one batch, and each batch is proposed only once. A proposal that may have been
-      accepted is never retried.
+    - Each request belongs to one batch at a time, and each batch is proposed only once. A request returns to the queue
+      only if its batch was refused, or can no longer be committed (`ProposalQueue.repeat_lost`).
     - An unknown outcome is reported to the client as `Timeout` or `UnknownOutcome`, with the retry class AMBIGUOUS. If
       a proposal is rejected before any member has accepted it, the retry class is SAFE.
 """
@@ -27,7 +27,15 @@ import msgspec
 from zetcd.common.keys.encryption import LOG
 from zetcd.common.scalars import Term
 from zetcd.core.apply.batch_execution import error_body
-from zetcd.errors import NoLeader, RequestTooManyRequests, UserEmpty, ZetcdError, error_of
+from zetcd.errors import (
+    LeaderChanged,
+    NoLeader,
+    RequestTooManyRequests,
+    Timeout,
+    UserEmpty,
+    ZetcdError,
+    error_of,
+)
 from zetcd.gateway.fencing import fence_of, write_ids_of
 from zetcd.gateway.options import GatewayOptions
 from zetcd.gateway.pending import Pending, Replies, as_safe_to_retry
@@ -36,7 +44,15 @@ from zetcd.messages.codec import encode
 from zetcd.messages.fence import Fence, FenceRequest
 from zetcd.messages.kv import CompactionRequest, PutRequest
 from zetcd.messages.limits import Budget
-from zetcd.messages.node import ApplyResults, Proposal, ProposalBatch, Propose, ProposeRefused
+from zetcd.messages.node import (
+    ApplyReached,
+    ApplyResults,
+    Proposal,
+    ProposalBatch,
+    Propose,
+    ProposeRefused,
+)
+from zetcd.messages.raft import EntryType
 
 #: Maximum total size of the requests waiting to be proposed. Native clients retry rejected requests, but etcd clients
 #: do not. The etcd gateway therefore applies backpressure much earlier (`is_backed_up`), and uses
@@ -72,6 +88,7 @@ _SMALL_BYTES: Final = SMALL_REQUEST_BYTES + _REQUEST_OVERHEAD_BYTES
 
 
 _TRANSIENT_ERRORS: Final = (NoLeader.number, RequestTooManyRequests.number)
+_NORMAL: Final = EntryType.NORMAL
 _NO_CALLER: Final = Caller()
 _USER_REQUIRED: Final = error_body(UserEmpty())
 #: A callback that resubmits a request that had no effect.
@@ -112,6 +129,12 @@ def is_physical_compaction(pending: Pending) -> bool:
     return type(request) is CompactionRequest and request.physical
 
 
+def _is_awaited(pending: Pending, now: float) -> bool:
+    """Return whether a client is still waiting for a request. A request stays open for a moment after its deadline."""
+    own = pending.client_deadline
+    return pending.is_open and now < pending.deadline and (own is None or now < own)
+
+
 @dataclass(slots=True)
 class _Batch:
     """A proposed batch that is waiting for its results."""
@@ -125,6 +148,8 @@ class _Batch:
     #: Whether the batch counts toward ``batches_inflight_max``.
     holds_slot: bool = True
     size_bytes: int = 0
+    #: Whether the batch can be appended only in ``term``.
+    is_bound: bool = False
 
 
 class ProposalQueue:
@@ -182,6 +207,13 @@ class ProposalQueue:
         self.budget_of: Callable[[str], Budget] | None = None
         #: Whether any session has enabled fencing. If not, the queue cannot contain write ids or fence requests.
         self.is_fencing = False
+        #: Whether the leader accepts proposals that are bound to its term.
+        self.leader_accepts_bound = False
+        #: Whether the running apply actor has opened its store and knows this gateway. Before that, a batch could reach
+        #: the store without a result being sent.
+        self.expects_all_results = False
+        #: The number of requests that were queued again because they were lost with a leader.
+        self.repeated_count = 0
         #: These counters are reported in the gateway's status.
         self.batches_count = 0
         self.requests_count = 0
@@ -344,13 +376,18 @@ class ProposalQueue:
         data = self._entry_of(batch)
         expires = max([pending.deadline for pending in pendings])
         holds_slot = not is_physical_compaction(pendings[0])
-        self._batches[batch_id] = _Batch(pendings, self._term, now, expires, holds_slot, len(data))
+        # The result of a physical compaction comes late, so its absence would not prove that the batch was lost.
+        can_bind = holds_slot and self.leader_accepts_bound and self.expects_all_results
+        bound_term = self._term if can_bind else 0
+        self._batches[batch_id] = _Batch(
+            pendings, self._term, now, expires, holds_slot, len(data), bound_term != 0
+        )
         self._slots_used += holds_slot
         if holds_slot:
             self._pending_since = min(self._pending_since, now)
         self.batches_count += 1
         self.requests_count += len(pendings)
-        return Propose(batch_id, data)
+        return Propose(batch_id, data, _NORMAL, bound_term)
 
     def _entry_of(self, batch: ProposalBatch) -> bytes:
         data = encode(batch)
@@ -419,8 +456,12 @@ class ProposalQueue:
 
     def refused(self, refusal: ProposeRefused, now: float) -> None:
         """Fail the requests in a rejected batch, or requeue them to wait for a leader or for capacity."""
+        if refusal.error == LeaderChanged.number:
+            # The batch was bound to an earlier term, and the raft actor is announcing the new one.
+            self._requeue(refusal.batch_id, now)
+            return
         if self._awaits_leader and refusal.error in _TRANSIENT_ERRORS:
-            self._requeue(refusal.batch_id)
+            self._requeue(refusal.batch_id, now)
             self._retry_at = now + RETRY_SECONDS
             return
         self.failed_count += refusal.batch_id in self._batches
@@ -429,15 +470,21 @@ class ProposalQueue:
             pending.is_proposed = False
             self._replies.fail(pending, error)
 
-    def _requeue(self, batch_id: int) -> None:
-        """Requeue the requests from a batch that had no effect, preserving their order."""
+    def _requeue(self, batch_id: int, now: float) -> int:
+        """Requeue the requests of a batch that had no effect, in order, unless they have ended. Return their number."""
+        count = 0
         for pending in reversed(self._remove(batch_id)):
             pending.is_proposed = False
+            if not _is_awaited(pending, now):
+                self._replies.fail(pending, as_safe_to_retry(Timeout()))
+                continue
+            count += 1
             size = len(encode(pending.request)) + _REQUEST_OVERHEAD_BYTES
             self._waiting.appendleft((pending, size))
             self._waiting_bytes += size
             if size > _SMALL_BYTES:
                 self._large_bytes += size
+        return count
 
     def set_has_leader(self, *, is_known: bool) -> None:
         """Record whether a leader is currently known."""
@@ -470,13 +517,23 @@ class ProposalQueue:
         """Return whether any batch proposed before ``term`` is still waiting for its results."""
         return any(batch.term < term for batch in self._batches.values())
 
+    def repeat_lost(self, reached: ApplyReached, now: float) -> None:
+        """Queue the requests again whose batches were lost with a leader, if their clients are still waiting.
+
+        Terms never decrease along the log. A bound batch that was not applied before an entry of a later term can
+        therefore never be committed. `docs/internals/consensus.md` has the whole argument.
+        """
+        for batch_id, batch in list(self._batches.items())[::-1]:
+            if batch.is_bound and batch.term < reached.term and batch_id > reached.unsent_batch_id:
+                self.repeated_count += self._requeue(batch_id, now)
+
     def fail_older_than(
         self, term: Term, error: ZetcdError, is_at_work: Callable[[Pending], bool], now: float
     ) -> float:
         """Report an unknown outcome for batches proposed before ``term``, unless a result is still expected.
 
-        During a leadership transfer, the old leader forwards any proposals that it has not appended. Each batch is
-        therefore given at least one election timeout before it fails.
+        During a leadership transfer, the old leader relays the unbound proposals that it has not appended. Each batch
+        is therefore given at least one election timeout before it fails.
 
         Returns:
             The earliest time at which a remaining batch will have waited a full election timeout, or infinity if there

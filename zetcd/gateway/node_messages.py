@@ -61,8 +61,8 @@ from zetcd.messages.top import TopResult
 class _Barrier(Message, frozen=True):
     """A placeholder read used to detect lost proposals.
 
-    Once the barrier's read index has been applied, any proposal from before ``term`` is known to be lost if it still
-    has no result.
+    Once the barrier's read index has been applied, a proposal from before ``term`` that still has no result is proposed
+    again if it was bound to its term. Otherwise, it fails with an unknown outcome.
     """
 
     term: int
@@ -163,6 +163,7 @@ class NodeMessageHandler:
 
     def _on_members(self, table: MemberTable, now: float) -> None:
         self._queues.members = table
+        self._queues.proposals.expects_all_results = True
         has_budgets = table.log_version >= LOG_VERSION_BUDGETS
         self._queues.proposals.budget_of = self._limits.budgets.for_write if has_budgets else None
         self._serving_state.is_listed_as_voter = any(
@@ -214,6 +215,7 @@ class NodeMessageHandler:
             self._queues.lease_forwarder.resend(now)
             self._queues.maintenance.raft_restarted(now)
         elif neighbour is ActorRole.APPLY:
+            self._queues.proposals.expects_all_results = False
             self._fail_proposals("apply")
             self.is_apply_busy = False
             self._queues.reads.apply_restarted()
@@ -260,6 +262,7 @@ class NodeMessageHandler:
             elif type(pending.request) is AuthenticateRequest:
                 self._authenticate(pending)
             elif type(pending.request) is _Barrier:
+                self._queues.proposals.repeat_lost(message, now)
                 lost_at = self._queues.proposals.fail_older_than(
                     pending.request.term,
                     TimeoutDueToLeaderFail("the leader changed before the proposal was committed"),
@@ -292,6 +295,7 @@ class NodeMessageHandler:
         if info.term != before.term:
             self._queues.proposals.leader_changed(info.term)
         self._queues.proposals.set_has_leader(is_known=bool(info.leader))
+        self._queues.proposals.leader_accepts_bound = info.accepts_bound
         self._queues.changes.has_leader = bool(info.leader)
         if not info.leader:
             return

@@ -331,6 +331,7 @@ class RequestPipeline:
             sample("zetcd_limits_refused_total", self.limits.refused_count),
             sample("zetcd_gateway_batches_total", proposals.batches_count),
             sample("zetcd_gateway_read_rounds_total", rounds.rounds_count),
+            sample("zetcd_gateway_repeated_writes_total", proposals.repeated_count),
         )
 
     def facts(self) -> dict[str, int]:

@@ -47,6 +47,8 @@ class Propose(Message, frozen=True, tag=171):
     #: An encoded `ProposalBatch` for a NORMAL entry, or an encoded `ConfChange` otherwise.
     data: bytes
     entry_type: EntryType = EntryType.NORMAL
+    #: The only term in which the proposal may be appended, or 0 if it is not bound to a term.
+    bound_term: Term = 0
 
 
 class ProposeRefused(Message, frozen=True, tag=172):
@@ -141,6 +143,10 @@ class ApplyReached(Message, frozen=True, tag=176):
     """
 
     index: Index
+    #: The term of the entry at ``index``.
+    term: Term = 0
+    #: The highest id of a batch whose results could not be sent to this gateway, or 0 if there is none.
+    unsent_batch_id: RequestID = 0
 
 
 class ApplyBusy(Message, frozen=True, tag=239):
@@ -311,6 +317,8 @@ class LeaderInfo(Message, frozen=True, tag=181):
     contradiction: str = ""
     #: The last index in the log, if there is no leader and the log has entries that are not known to be committed.
     unconfirmed_index: Index = 0
+    #: Whether the leader accepts proposals that are bound to its term.
+    accepts_bound: bool = False
 
 
 class TransferLeader(Message, frozen=True, tag=182):

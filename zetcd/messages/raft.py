@@ -1,8 +1,8 @@
 """Defines the messages that Raft cores exchange and the log entries that they replicate.
 
 Every peer message includes the ``sender``, the recipient (``to``) and the sender's ``term``. Raft tolerates lost,
-duplicated and reordered messages, with one exception: if a `ForwardProposal` were duplicated, its proposals would be
-appended twice. The TCP peer links can lose frames but never duplicate them.
+duplicated and reordered messages, with one exception: if a `ForwardProposal` or `BoundProposal` were duplicated, its
+proposals would be appended twice. The TCP peer links can lose frames but never duplicate them.
 
 The ``stamp`` field contains the sender's history id, or its log id if no history id has been assigned yet. Releases
 0.1.0 and 0.2.0 leave this field set to 0. See `zetcd.core.raft.history`.
@@ -308,6 +308,8 @@ class Append(Message, frozen=True, tag=135):
     stamp: int = 0
     counts_since: Index = 0
     known_logs: KnownLogs | None = None
+    #: See `Heartbeat.accepts_bound`. Only a probe sets it, because a probe is a new leader's first message.
+    accepts_bound: bool = False
 
 
 class AppendResp(Message, frozen=True, tag=136):
@@ -350,6 +352,8 @@ class Heartbeat(Message, frozen=True, tag=137):
     #: The index of the entry that tests the voters' disks before a leadership transfer, or 0 if there is none. A
     #: receiver that lacks the entry syncs another write, and reports `HeartbeatResp.has_backlog` until it is done.
     probe_index: Index = 0
+    #: Whether the sender accepts `BoundProposal`. Releases up to 0.8.0 never set this field.
+    accepts_bound: bool = False
 
 
 class HeartbeatResp(Message, frozen=True, tag=138):
@@ -428,6 +432,13 @@ class ForwardProposal(Message, frozen=True, tag=141):
     proposals: tuple[tuple[EntryType, bytes], ...]
     stamp: int = 0
     counts_since: Index = 0
+
+
+class BoundProposal(ForwardProposal, frozen=True, tag=130):
+    """Forwards proposals that may be appended only in ``term``, so that their sender can safely repeat lost ones.
+
+    This message has its own tag, because releases up to 0.8.0 must drop it. They would relay it to a later leader.
+    """
 
 
 class ForwardReadIndex(Message, frozen=True, tag=142):
@@ -552,6 +563,7 @@ StampedMessage = (
     | InstallSnapshot
     | TimeoutNow
     | ForwardProposal
+    | BoundProposal
     | ForwardReadIndex
     | ReadIndexResp
     | ForwardTransfer

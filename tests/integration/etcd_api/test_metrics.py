@@ -57,6 +57,7 @@ OF_TROUBLE = {
     "zetcd_fenced_writes_total",
     "zetcd_fences_total",
     "zetcd_gateway_refusals_total",
+    "zetcd_gateway_repeated_writes_total",
     "zetcd_log_lines_dropped_total",
     "zetcd_repairing",
     "zetcd_repairs_last_day",

@@ -209,13 +209,15 @@ class MemoryNode:
     def tell(self, to: Address, message: Message, *, sender: Neighbour | None = None) -> bool:
         return (sender or self.gateway).mailbox.send(to, message)
 
-    def propose(self, *requests: Proposal, incarnation: int = 0, start_id: int = 0) -> int:
+    def propose(
+        self, *requests: Proposal, incarnation: int = 0, start_id: int = 0, bound_term: int = 0
+    ) -> int:
         """Propose a batch on behalf of the gateway, and return the batch id."""
         self.last_batch_id += 1
         mailbox = self.gateway.mailbox
         origin = Origin(self.id, GATEWAY.role, 0, incarnation or mailbox.incarnation, start_id)
         batch = ProposalBatch(origin, self.last_batch_id, requests)
-        assert mailbox.send(RAFT, Propose(self.last_batch_id, encode(batch)))
+        assert mailbox.send(RAFT, Propose(self.last_batch_id, encode(batch), bound_term=bound_term))
         return self.last_batch_id
 
     def answers(self, batch_id: int) -> list[UnaryResponse | ErrorBody]:

@@ -130,12 +130,28 @@ def test_who_waits_for_an_index_is_told_when_it_is_applied(node: MemoryNode) -> 
     applied = fact(node, "applied")
     node.tell(APPLY, ApplyWait(applied))
     node.cluster.settle()
-    assert node.gateway.of(ApplyReached) == [ApplyReached(applied)]
+    assert node.gateway.of(ApplyReached) == [ApplyReached(applied, node.info.term)]
     node.tell(APPLY, ApplyWait(applied + 2))
     node.put(b"a")
     assert len(node.gateway.of(ApplyReached)) == 1
     node.put(b"b")
-    assert node.gateway.of(ApplyReached)[1:] == [ApplyReached(applied + 2)]
+    assert node.gateway.of(ApplyReached)[1:] == [ApplyReached(applied + 2, node.info.term)]
+
+
+def test_a_gateway_learns_of_results_that_could_not_be_sent_to_it(node):
+    def unsent():
+        node.tell(APPLY, ApplyWait(0))
+        node.cluster.settle()
+        return node.gateway.of(ApplyReached)[-1].unsent_batch_id
+
+    node.actors[APPLY].mailbox.full.add(GATEWAY)
+    batch_id = node.propose(PutRequest(b"a"))
+    node.cluster.settle()
+    node.actors[APPLY].mailbox.full.clear()
+    assert unsent() == batch_id
+    node.restart_gateway()
+    node.cluster.settle()
+    assert unsent() == 0
 
 
 def test_a_gone_gateway_waits_for_nothing(node: MemoryNode) -> None:
@@ -201,6 +217,7 @@ def forget_versions(node: MemoryNode) -> None:
     store.close()
 
 
+@pytest.mark.slow
 def test_upgraded_members_learn_what_the_others_can_execute(cluster: MemoryCluster) -> None:
     cluster.start()
     cluster.advance(3.0)
@@ -248,6 +265,7 @@ def test_a_lease_ends_by_the_leaders_word_on_all_members(cluster: MemoryCluster)
     assert leader.status().last_index == before + 1
 
 
+@pytest.mark.slow
 def test_without_a_leader_no_lease_ends(cluster: MemoryCluster) -> None:
     leader = cluster.start()
     leader.propose(LeaseGrantRequest(5, 77))

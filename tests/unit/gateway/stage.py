@@ -267,6 +267,20 @@ class Stage:
         self.reach()
         self.turn()
 
+    def follow(self, term: int) -> None:
+        """Announce a leader that accepts bound proposals."""
+        self.step_node(LeaderInfo(term, NODE + 1, Role.FOLLOWER, accepts_bound=True))
+
+    def begin_term(self, term: int, *, seconds: float = 0.0, unsent_batch_id: int = 0) -> None:
+        """Announce a new leader, whose first entry is applied ``seconds`` later."""
+        self.follow(term)
+        self.turn()
+        self.confirm_reads()
+        self.turn()
+        self.now += seconds
+        self.step_node(ApplyReached(self.index, term, unsent_batch_id))
+        self.turn()
+
     def become_learner(self) -> None:
         self.step_node(MemberTable((Member(NODE, "node0", is_learner=True), *MEMBERS[1:])))
         self.step_node(LeaderInfo(TERM, NODE + 1, Role.FOLLOWER, is_learner=True))

@@ -36,7 +36,7 @@ def test_a_put_has_the_documented_bytes() -> None:
 
 
 def test_a_heartbeat_is_small() -> None:
-    assert len(encode(Heartbeat(1, 2, 3, 4, 5))) == 15
+    assert len(encode(Heartbeat(1, 2, 3, 4, 5))) == 16
 
 
 def test_tags_are_where_the_registry_says() -> None:

@@ -5,7 +5,7 @@ from __future__ import annotations
 from collections.abc import Sequence
 
 from zetcd.actors.actor import GATEWAY_ROLES, SNAPSHOT, WATCH, gateway_addresses
-from zetcd.common.scalars import Index
+from zetcd.common.scalars import Index, RequestID
 from zetcd.config import Config
 from zetcd.core.apply import Applier, ApplyOutput, PendingResults
 from zetcd.errors import RequestTooManyRequests
@@ -35,6 +35,8 @@ class PendingResponses:
         self._deferred: list[PendingResults] = []
         #: A (gateway, request id) pair for each request that is waiting for defragmentation to finish.
         self.defragment_waits: list[tuple[Address, int]] = []
+        #: The highest id of a batch whose results did not fit in the outbox, for each gateway and incarnation.
+        self._unsent: dict[tuple[Address, int], RequestID] = {}
         #: Whether this member has any watchers. If so, every change is sent to the watch actor.
         self._is_watched = False
 
@@ -82,15 +84,18 @@ class PendingResponses:
 
     def _send_results(self, due: PendingResults) -> None:
         """Send the results to the gateway that proposed the batch. Other actors read their results from the store."""
-        if due.origin.role in GATEWAY_ROLES:
-            self.send_to_origin(due.origin, due.results)
+        origin = due.origin
+        if origin.role in GATEWAY_ROLES and not self.send_to_origin(origin, due.results):
+            process = Address(origin.role, origin.instance), origin.incarnation
+            self._unsent[process] = max(self._unsent.get(process, 0), due.results.batch_id)
 
-    def send_to_origin(self, origin: Origin, message: Message) -> None:
-        """Send a response to the process that made a proposal, if that process is still running."""
+    def send_to_origin(self, origin: Origin, message: Message) -> bool:
+        """Send a response to the process that made a proposal. Return False if it is running but cannot be reached."""
         to = Address(origin.role, origin.instance)
         is_of_this_start = origin.start_id == self._config.start_id
         if is_of_this_start and self._mailbox.incarnation_of(to) == origin.incarnation:
-            self._mailbox.send(to, message)
+            return self._mailbox.send(to, message)
+        return True
 
     def notify_gateways(self, message: Message) -> None:
         for each in gateway_addresses(self._config):
@@ -98,11 +103,12 @@ class PendingResponses:
 
     def notify_waiters(self) -> None:
         """Notify the gateways that are waiting for an index that has now been applied."""
-        applied = self._applier.state.consistent_index
+        applied, term = self._applier.state.consistent_index, self._applier.state.applied_term
         still: list[tuple[Index, Address]] = []
         for wait in self.waits:
             if wait[0] <= applied:
-                self._mailbox.send(wait[1], ApplyReached(applied))
+                unsent = self._unsent.get((wait[1], self._mailbox.incarnation_of(wait[1])), 0)
+                self._mailbox.send(wait[1], ApplyReached(applied, term, unsent))
             else:
                 still.append(wait)
         self.waits = still

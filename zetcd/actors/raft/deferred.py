@@ -7,6 +7,7 @@ appended to the log or relayed to the new leader.
 Invariants
     - A proposal is appended or relayed at most once. Time spent in the queue is equivalent to a network delay.
     - To prevent forwarding loops, a member relays proposals only if it was recently the leader.
+    - A `BoundProposal` is never relayed, because its sender proposes it again.
 """
 
 from __future__ import annotations
@@ -16,7 +17,7 @@ from typing import Final
 
 from zetcd.core.raft.raw_node import RawNode
 from zetcd.core.raft.ready import RefusalReason
-from zetcd.messages.raft import ForwardProposal
+from zetcd.messages.raft import BoundProposal, ForwardProposal
 
 #: The maximum size of the queue. Followers stay well below this limit, because each gateway has only a few batches in
 #: flight.
@@ -63,6 +64,7 @@ class DeferredProposals:
         if core.is_leader:
             return refusal is not RefusalReason.TRANSFERRING and not refusal.is_too_many_requests
         return (
-            now >= self.last_leader_at + self._seconds_max
+            type(message) is BoundProposal
+            or now >= self.last_leader_at + self._seconds_max
             or core.propose(message.proposals) is None
         )

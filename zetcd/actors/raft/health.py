@@ -316,6 +316,7 @@ def with_serving_state(info: LeaderInfo, core: RawNode) -> LeaderInfo:
         is_recovering=new_log is not None,
         serves_from=serves_from,
         contradiction=contradiction_of(core),
+        accepts_bound=core.leader_accepts_bound if core.term == info.term else info.accepts_bound,
     )
 
 

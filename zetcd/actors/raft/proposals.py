@@ -60,16 +60,19 @@ class Proposals:
         group: list[tuple[Address, Propose]] = []
         size = 0
         for each in proposals:
-            group.append(each)
-            size += len(each[1].data)
-            if size >= self._group_bytes_max:
+            if group and (
+                size >= self._group_bytes_max or each[1].bound_term != group[0][1].bound_term
+            ):
                 self._propose(core, group)
                 group, size = [], 0
+            group.append(each)
+            size += len(each[1].data)
         if group:
             self._propose(core, group)
 
     def _propose(self, core: RawNode, group: Sequence[tuple[Address, Propose]]) -> None:
-        refusal = core.propose([(proposal.entry_type, proposal.data) for _, proposal in group])
+        entries = [(proposal.entry_type, proposal.data) for _, proposal in group]
+        refusal = core.propose(entries, group[0][1].bound_term)
         if refusal is not None:
             error = error_number(refusal)
             for sender, proposal in group:

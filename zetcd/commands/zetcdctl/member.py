@@ -66,6 +66,12 @@ def add_member(cli: Cli, arguments: tuple[str, ...], *, peer_urls: str, learner:
     response = cli.client.member_add(_urls(peer_urls), is_learner=learner)
     is_for_people = sys.stdout.isatty()
     cli.show(MemberAdded(arguments[0], peer_urls, _cluster_id(cli), response, is_for_people))
+    if not learner:
+        sys.stderr.write(
+            "Note: start the new member now. It already counts toward the quorum, but cannot vote until it has caught "
+            "up. Until then, a cluster that had one voter takes no writes, and a larger one may stop if it loses a "
+            "member. Next time, use --learner, which avoids both.\n"
+        )
 
 
 @command("remove", short_help="Removes a member from the cluster")

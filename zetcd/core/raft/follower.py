@@ -50,6 +50,7 @@ def handle_append(r: Raft, m: Append) -> None:
     if m.known_logs is not None and not _merge_known_logs(r, m.sender, m.known_logs, m.commit):
         return
     _acknowledge_leader(r, m)
+    r.leader_accepts_bound |= m.accepts_bound
     log = r.log
     options = r.options
     backlog_max = options.unstable_bytes_max + UNSYNCED_WINDOWS * options.inflight_bytes_max
@@ -97,6 +98,7 @@ def handle_heartbeat(r: Raft, m: Heartbeat) -> None:
     if m.known_logs is not None and not _merge_known_logs(r, m.sender, m.known_logs, m.commit):
         return
     _acknowledge_leader(r, m)
+    r.leader_accepts_bound |= m.accepts_bound
     if m.admitted_log_id:
         recovery.handle_admission(r, m)
     if m.commit > r.log.last_index and not r.log_identity.is_recovering:

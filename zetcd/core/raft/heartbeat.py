@@ -32,6 +32,8 @@ def send_heartbeat(r: Raft, peer: NodeID, known: KnownLogs | None = None) -> Non
     round_id = r.read_only.round_id
     probe = r.fitness.probe_index
     r.messages.append(
-        Heartbeat(r.node_id, peer, r.term, commit, round_id, *admitted, True, 0, 0, known, probe)
+        Heartbeat(
+            r.node_id, peer, r.term, commit, round_id, *admitted, True, 0, 0, known, probe, True
+        )
     )
     progress.sent_commit = max(progress.sent_commit, commit)

@@ -7,22 +7,28 @@ from typing import TYPE_CHECKING
 from zetcd.core.raft import membership
 from zetcd.core.raft.log_tail import ENTRY_OVERHEAD_BYTES
 from zetcd.core.raft.ready import RefusalReason
-from zetcd.messages.raft import EntryType, ForwardProposal, LogEntry
+from zetcd.messages.raft import BoundProposal, EntryType, ForwardProposal, LogEntry
 
 if TYPE_CHECKING:
     from collections.abc import Sequence
 
+    from zetcd.common.scalars import Term
     from zetcd.core.raft.raft import Raft
 
 
-def propose(r: Raft, proposals: Sequence[tuple[EntryType, bytes]]) -> RefusalReason | None:
+def propose(
+    r: Raft, proposals: Sequence[tuple[EntryType, bytes]], bound_term: Term = 0
+) -> RefusalReason | None:
     """Append or forward ``proposals`` atomically. Return the reason if they are rejected, or None on success."""
     if r.leader == 0:
         return RefusalReason.NO_LEADER
+    if bound_term and (bound_term != r.term or not r.leader_accepts_bound):
+        return RefusalReason.LEADER_CHANGED
     if not r.is_leader:
         if r.log.committed - r.log.applied > r.options.apply_lag_entries_max:
             return RefusalReason.APPLY_LAGGING
-        r.messages.append(ForwardProposal(r.node_id, r.leader, r.term, tuple(proposals)))
+        kind = BoundProposal if bound_term else ForwardProposal
+        r.messages.append(kind(r.node_id, r.leader, r.term, tuple(proposals)))
         return None
     refusal = _refusal(r, proposals)
     if refusal is None:

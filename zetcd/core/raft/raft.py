@@ -38,6 +38,7 @@ from zetcd.messages.node import Role
 from zetcd.messages.raft import (
     Append,
     AppendResp,
+    BoundProposal,
     ForwardProposal,
     ForwardReadIndex,
     ForwardTransfer,
@@ -99,6 +100,7 @@ class Raft:
         "heartbeat_elapsed",
         "histories",
         "leader",
+        "leader_accepts_bound",
         "log",
         "log_identity",
         "log_reads",
@@ -132,9 +134,7 @@ class Raft:
     ) -> None:
         """Create the member's state. Every member starts as a follower."""
         self.node_id: NodeID = options.node_id
-        self.options = options
-        self.rng = rng
-        self.trace = trace
+        self.options, self.rng, self.trace = options, rng, trace
         # --- Raft state (Figure 2) ---------
         #: The latest term seen. A response that depends on the term is sent only after the term is persisted.
         self.term: Term = start.hard_state.term
@@ -143,6 +143,8 @@ class Raft:
         self.role = Role.FOLLOWER
         #: The leader of the current term, or 0 if it is unknown.
         self.leader: NodeID = 0
+        #: Whether the leader of this term has announced that it accepts `BoundProposal`.
+        self.leader_accepts_bound = False
         self.log = RaftLog(start, tail_bytes_max=options.log_tail_bytes_max)
         self.histories = HistoryTracker(options, start)
         self.persistence = Persistence(start.hard_state, start.log_identity, self.histories.state)
@@ -235,6 +237,7 @@ class Raft:
             assert term > self.term, "the term must never decrease"
             self.term = term
             self.vote = 0
+            self.leader_accepts_bound = False
             self.extra_election_ticks = 0
             self.recovery_responses.admitted_index = 0
         self.set_leader(0)
@@ -296,6 +299,7 @@ class Raft:
         self.role = Role.LEADER
         self.trace_event("became leader")
         self.set_leader(self.node_id)
+        self.leader_accepts_bound = True
         for peer in sorted((*self.conf.voters, *self.conf.learners)):
             if peer != self.node_id:
                 self.progress[peer] = self.new_progress(is_learner=peer in self.conf.learners)
@@ -428,6 +432,7 @@ HANDLERS: Final[dict[type, Handler]] = dict(
         _handler_entry(HeartbeatResp, replication.handle_heartbeat_resp),
         _handler_entry(SnapshotFailed, replication.handle_snapshot_failed),
         _handler_entry(ForwardProposal, proposal.handle_forward_proposal),
+        _handler_entry(BoundProposal, proposal.handle_forward_proposal),
         _handler_entry(ForwardReadIndex, read_only.handle_forward_read_index),
         _handler_entry(ReadIndexResp, read_only.handle_read_index_resp),
         _handler_entry(FounderQuery, recovery.handle_founder_query),
@@ -484,7 +489,7 @@ def _admit_older_term(r: Raft, message: PeerMessage) -> bool:
     """
     kind = type(message)
     if kind is ForwardProposal:
-        # A proposal is valid even if its sender's term is outdated.
+        # Unlike a `BoundProposal`, this proposal is valid even if its sender's term is outdated.
         return True
     options = r.options
     if kind in (Append, Heartbeat) and (options.check_quorum or options.pre_vote):

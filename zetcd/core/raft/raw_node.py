@@ -86,14 +86,18 @@ class RawNode:
         """Return how many ticks the caller can sleep through, provided that no input arrives."""
         return idle.idle_ticks(self._raft)
 
-    def propose(self, proposals: Sequence[tuple[EntryType, bytes]]) -> RefusalReason | None:
+    def propose(
+        self, proposals: Sequence[tuple[EntryType, bytes]], bound_term: Term = 0
+    ) -> RefusalReason | None:
         """Append ``proposals`` to the log atomically, or forward them to the leader.
+
+        If ``bound_term`` is not 0, no member appends the proposals in any other term.
 
         Returns:
             The reason why the proposals were rejected, or None if they were accepted. Accepted proposals may still fail
             to commit.
         """
-        return proposal.propose(self._raft, proposals)
+        return proposal.propose(self._raft, proposals, bound_term)
 
     def step_forwarded(self, message: ForwardProposal) -> RefusalReason | None:
         """Handle forwarded proposals like `step`, but return any rejection reason so that the caller can retry."""
@@ -307,6 +311,11 @@ class RawNode:
     def leader(self) -> NodeID:
         """The leader of the current term, or 0 if it is unknown."""
         return self._raft.leader
+
+    @property
+    def leader_accepts_bound(self) -> bool:
+        """Whether the current leader accepts proposals that are bound to its term."""
+        return self._raft.leader_accepts_bound
 
     @property
     def role(self) -> Role:

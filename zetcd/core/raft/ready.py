@@ -37,7 +37,7 @@ class RefusalReason(IntEnum):
     CONF_CHANGE_INVALID = 7
     #: The number of pending reads has reached ``reads_waiting_max``.
     READS_FULL = 8
-    #: The leader or the term changed before the read was confirmed.
+    #: The leader or the term changed before the read was confirmed, or after the proposal was bound to its term.
     LEADER_CHANGED = 9
     #: The read was not confirmed by a quorum, or by the leader, within one election timeout.
     READ_TIMEOUT = 10

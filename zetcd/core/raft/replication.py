@@ -127,6 +127,8 @@ def _emit_append(
     append = Append(
         r.node_id, peer, r.term, prev_index, prev_term, commit, tuple(entries), is_commit_update
     )
+    if not is_replicating:
+        append = replace(append, accepts_bound=True)
     known = old_logs.known_logs_for(r, progress)
     r.messages.append(append if known is None else replace(append, known_logs=known))
     progress.must_send = False

@@ -218,6 +218,8 @@ class Recipes:
         pending = self._replies.find(run.request_id) if run.request_id else None
         if pending is not None and pending.is_proposed:
             run.is_abandoned = True
+            # The write stays open for its result, but must not be proposed again if it was lost.
+            pending.client_deadline = pending.started
         else:
             self._stop(run)
 

@@ -246,6 +246,8 @@ _TABLE: Final = (
         "Number of proposals sent to the raft actor. Each contains a batch of requests."),
     _counter("zetcd_gateway_read_rounds_total",
         "Number of linearizable read rounds. Each round serves all pending reads."),
+    _counter("zetcd_gateway_repeated_writes_total",
+        "Number of writes that were proposed again because they were lost with a leader."),
 )
 # fmt: on
 

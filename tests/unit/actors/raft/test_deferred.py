@@ -51,3 +51,19 @@ def test_proposals_wait_while_too_much_is_uncommitted(tmp_path: Path) -> None:
     cluster.advance(0.5)
     assert [follower.answers(each)[0].header.revision for each in batches] == [2, 3, 4, 5, 6, 7]
     cluster.close()
+
+
+def test_a_former_leader_relays_no_bound_proposal(cluster):
+    leader = cluster.start()
+    follower = cluster.others(leader)[0]
+    assert follower.info.accepts_bound
+    bound = follower.propose(PutRequest(b"k"), bound_term=follower.info.term)
+    unbound = follower.propose(PutRequest(b"k"))
+    follower.turn()
+    late = list(cluster.network.in_flight)
+    cluster.network.in_flight.clear()
+    leader.shut_down(RAFT)
+    cluster.wait_for_leader(but=leader)
+    cluster.network.in_flight.extend(late)
+    cluster.advance(0.1)
+    assert (follower.is_answered(bound), follower.is_answered(unbound)) == (False, True)

@@ -1,6 +1,14 @@
-from tests.unit.core.raft.nodes import NORMAL, acknowledge, follower_of, leader_of, node_of, persist
+from tests.unit.core.raft.nodes import (
+    NORMAL,
+    acknowledge,
+    follower_of,
+    leader_of,
+    node_of,
+    persist,
+    start_of,
+)
 from zetcd.core.raft.ready import RefusalReason
-from zetcd.messages.raft import ForwardProposal
+from zetcd.messages.raft import Append, BoundProposal, ForwardProposal, Heartbeat
 
 
 def test_nobody_to_take_it() -> None:
@@ -57,3 +65,37 @@ def test_apply_lag() -> None:
         log.committed = log.applied + 2
         assert node.propose([(NORMAL, b"x")]) is RefusalReason.APPLY_LAGGING
         assert RefusalReason.APPLY_LAGGING.is_too_many_requests
+
+
+def test_a_leader_appends_a_bound_proposal_only_in_its_term():
+    node, proposals = leader_of(start_of(term=4)), ((NORMAL, b"a"),)
+    node.step(BoundProposal(3, 1, node.term - 1, proposals))
+    assert node.propose(proposals, node.term - 1) is RefusalReason.LEADER_CHANGED
+    assert node.status().last_index == 1
+    node.step(BoundProposal(3, 1, node.term, proposals))
+    assert node.propose(proposals, node.term) is None
+    assert node.status().last_index == 3
+
+
+def test_a_bound_proposal_goes_only_to_a_leader_that_announced_it_in_this_term():
+    node, proposals = follower_of(), ((NORMAL, b"a"),)
+    assert node.propose(proposals, 5) is RefusalReason.LEADER_CHANGED
+    node.step(Heartbeat(2, 1, 5, 0, accepts_bound=True))
+    assert node.propose(proposals, 5) is None
+    assert BoundProposal(1, 2, 5, proposals) in persist(node)
+    # The leader returns with an earlier release.
+    node.step(Heartbeat(2, 1, 6, 0))
+    assert node.propose(proposals, 6) is RefusalReason.LEADER_CHANGED
+    node.step(Append(3, 1, 7, 0, 0, 0, accepts_bound=True))
+    assert node.propose(proposals, 6) is RefusalReason.LEADER_CHANGED
+    assert node.propose(proposals, 7) is None
+
+
+def test_a_leaders_announcement_lasts_for_its_term_even_if_it_was_given_up_for_lost():
+    node = follower_of(pre_vote=True)
+    node.step(Heartbeat(2, 1, 5, 0, accepts_bound=True))
+    for _ in range(20):
+        node.tick()
+    assert (node.leader, node.term) == (0, 5)
+    node.step(Append(2, 1, 5, 0, 0, 0))
+    assert node.propose(((NORMAL, b"a"),), 5) is None

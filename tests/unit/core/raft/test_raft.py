@@ -11,6 +11,7 @@ from zetcd.messages.node import Role
 from zetcd.messages.raft import (
     Append,
     AppendResp,
+    BoundProposal,
     ConfState,
     ForwardProposal,
     ForwardReadIndex,
@@ -54,6 +55,7 @@ def every_message(term: int, sender: int = 2) -> list[PeerMessage]:
         InstallSnapshot(sender, 1, term, snapshot),
         TimeoutNow(sender, 1, term),
         ForwardProposal(sender, 1, term, ()),
+        BoundProposal(sender, 1, term, ()),
         ForwardReadIndex(sender, 1, term, 1),
         ReadIndexResp(sender, 1, term, 1, 9),
         ForwardTransfer(sender, 1, term, 3),

@@ -8,15 +8,16 @@ from __future__ import annotations
 import pytest
 
 from tests.unit.gateway.etcd.stage import EtcdStage
+from tests.unit.gateway.stage import TERM
 from zetcd.api.http2.frames import pack_rst_stream
-from zetcd.errors import MutexSessionExpired
+from zetcd.errors import LeaderChanged, MutexSessionExpired, NoLeader
 from zetcd.gateway.etcd.lock import SESSION_TTL_SECONDS
 from zetcd.gateway.etcd.proto import rpc_pb2 as pb
 from zetcd.gateway.etcd.proto import v3election_pb2, v3lock_pb2
 from zetcd.messages.codec import encode
 from zetcd.messages.kv import DeleteRangeRequest, Event, EventType, KeyValue, ResponseHeader
 from zetcd.messages.lease import LeaseGrantRequest, LeaseRevokeRequest
-from zetcd.messages.node import WatchDelivery, WatchForward
+from zetcd.messages.node import ProposeRefused, WatchDelivery, WatchForward
 from zetcd.messages.watch import WatchCreateRequest, WatchResponse
 
 CANCEL = 8
@@ -180,3 +181,33 @@ def test_the_lease_of_an_abandoned_call_without_one_is_revoked(queue, steps):
     assert queue.keys() == []
     leases = queue.call("Lease/LeaseLeases", pb.LeaseLeasesRequest(), pb.LeaseLeasesResponse).leases
     assert sorted(each.ID for each in leases) == [1, 2, 3]
+
+
+@pytest.mark.parametrize("is_abandoned", [False, True])
+def test_a_step_that_was_lost_with_the_leader_is_repeated_unless_it_was_abandoned(
+    queue, is_abandoned
+):
+    queue.follow(TERM)
+    call = queue.send(0)
+    queue.turn()
+    queue.commit()
+    queue.turn()
+    assert len(queue.proposals()) == 1
+    if is_abandoned:
+        queue.abandon(call)
+    queue.begin_term(TERM + 1)
+    queue.finish()
+    assert queue.owns(call) is not is_abandoned
+    state = queue.applier.state.current_revision, len(queue.applier.lessor.leases)
+    assert state == ((1, 3) if is_abandoned else (2, 4))
+
+
+@pytest.mark.parametrize("error", [LeaderChanged, NoLeader])
+def test_a_refused_step_of_an_abandoned_call_is_not_proposed_again(queue, error):
+    call = queue.send(1)
+    queue.turn()
+    (proposal,) = queue.proposals()
+    queue.abandon(call)
+    queue.step_node(ProposeRefused(proposal.batch_id, error.number))
+    queue.turn(0.1)
+    assert queue.keys() == []

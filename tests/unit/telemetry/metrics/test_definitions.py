@@ -36,7 +36,7 @@ def test_buckets_are_those_of_etcd() -> None:
 
 def test_the_document_says_what_the_help_text_says() -> None:
     row = re.compile(r"^\| `(\w+)` \| (\w+) \| (.*?) ?\| (.*) \|$", re.MULTILINE)
-    text = (ROOT / "docs" / "metrics.md").read_text()
+    text = (ROOT / "docs/reference/metrics.md").read_text()
     documented = {
         name: (kind, labels, says.replace("`", ""))
         for name, kind, labels, says in row.findall(text)
