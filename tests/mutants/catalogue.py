@@ -12,6 +12,7 @@ from tests.mutants.lists_and_copies import LISTS_AND_COPIES
 from tests.mutants.locks import LOCKS
 from tests.mutants.log_background import LOG_BACKGROUND
 from tests.mutants.lost_disks import LOST_DISKS
+from tests.mutants.lost_leaders import LOST_LEADERS
 from tests.mutants.mutant import Mutant
 from tests.mutants.old_disks import OLD_DISKS
 from tests.mutants.operator_rules import OPERATOR
@@ -33,6 +34,7 @@ MUTANTS: Final[tuple[Mutant, ...]] = (
     *LOG_BACKGROUND,
     *ROLL_BACKS,
     *LOST_DISKS,
+    *LOST_LEADERS,
     *OLD_DISKS,
     *OPERATOR,
     *READS,

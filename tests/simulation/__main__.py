@@ -6,6 +6,7 @@ python -m tests.simulation --seed 42 --upgrade       one seed of a rolling upgra
 python -m tests.simulation --seed 42 --meeting       one seed in which two histories meet
 python -m tests.simulation --seed 42 --repair        one seed in which members repair damaged files
 python -m tests.simulation --seed 42 --stall         one seed in which disks stall indefinitely
+python -m tests.simulation --seed 42 --election      one seed in which only the leader is lost
 """
 
 from __future__ import annotations
@@ -16,6 +17,7 @@ import time
 import traceback
 
 from tests.simulation.cluster import Result, run_seed
+from tests.simulation.lost_leaders import run_lost_leader
 from tests.simulation.meetings import STORIES, run_meeting
 from tests.simulation.quiet import quiet_log
 from tests.simulation.repair.accident import run_accident
@@ -34,6 +36,7 @@ def _arguments() -> argparse.Namespace:
     parser.add_argument("--meeting", action="store_true", help="restores and second foundings")
     parser.add_argument("--repair", action="store_true", help="damage, and the real repair")
     parser.add_argument("--stall", action="store_true", help="disks that stall indefinitely")
+    parser.add_argument("--election", action="store_true", help="only the leader is lost")
     parser.add_argument("--story", type=int, choices=range(len(STORIES)), help="of a meeting")
     parser.add_argument("--trace", action="store_true", help="print every event")
     parser.add_argument("--digest", action="store_true", help="print the digest of each run")
@@ -50,7 +53,7 @@ def main() -> int:
     started = time.monotonic()
     kinds = [
         kind
-        for kind in ("mild", "upgrade", "meeting", "repair", "stall")
+        for kind in ("mild", "upgrade", "meeting", "repair", "stall", "election")
         if getattr(arguments, kind)
     ]
     hint = "".join(f" {kind.upper()}=1" for kind in kinds)
@@ -86,6 +89,8 @@ def main() -> int:
 
 
 def _run(seed: int, arguments: argparse.Namespace) -> Result:
+    if arguments.election:
+        return run_lost_leader(seed, is_traced=arguments.trace)
     if arguments.stall:
         return run_stall(seed, is_traced=arguments.trace)
     if arguments.repair:

@@ -21,6 +21,7 @@ from tests.simulation.history import Call, Outcome
 from tests.simulation.invariants.alarms_justified import AlarmsJustified
 from tests.simulation.invariants.answers import Answers
 from tests.simulation.invariants.answers_durable import AnswersDurable
+from tests.simulation.invariants.applied_once import AppliedOnce
 from tests.simulation.invariants.checkpoints_durable import CheckpointsDurable
 from tests.simulation.invariants.checkpoints_true import CheckpointsTrue
 from tests.simulation.invariants.committed_immutable import CommittedImmutable
@@ -38,6 +39,7 @@ from tests.simulation.invariants.reference import Reference
 from tests.simulation.invariants.renewed_by_client import RenewedByClient
 from tests.simulation.invariants.shadow_logs import ShadowLogs
 from tests.simulation.invariants.state_machine_safety import StateMachineSafety
+from tests.simulation.invariants.time_to_renew import TimeToRenew
 from tests.simulation.invariants.votes_up_to_date import VotesUpToDate
 from tests.simulation.lockers import Locker
 from tests.simulation.membership import Membership
@@ -89,14 +91,10 @@ class Cluster:
 
     def __init__(self, world: World) -> None:
         self.world = world
-        rng = self.world.rng("cluster")
-        size = rng.choice((1, 2, 3, 3, 3, 3, 4, 5))
+        size, configs = self._machines()
         self.election_safety = ElectionSafety()
         self.committed = CommittedImmutable()
         self.invariants = Invariants([])
-        # Machines that may become members later.
-        spares = 2 if size == 5 else 3
-        configs = [config_of(number, size, self.world) for number in range(size + spares)]
         rates = _clock_rates(self.world, is_pre_vote=configs[0].pre_vote)
         self.leases = LeaseNeverEarly(lambda: self.world.now, max(rates))
         places = {each.listen_peer_urls[0]: each.member_id() for each in configs}
@@ -123,8 +121,10 @@ class Cluster:
                 Durability(self.committed, reference),
                 ReadsFresh(self.committed, lambda: self.world.step),
                 self.leases,
+                TimeToRenew(lambda: self.world.now, max(rates)),
                 RenewedByClient(),
                 Answers(reference),
+                AppliedOnce(),
                 WrittenOnce(reference),
                 OneOwner(reference),
             ]
@@ -146,6 +146,12 @@ class Cluster:
         self.faults = Faults(self.world, self.nodes, self.network, self.invariants, reference)
         self.directories = Directories(self.world, self.nodes, reference, self.faults.boot_later)
         self.upgrades = Upgrades(self.world, self.nodes)
+
+    def _machines(self) -> tuple[int, list[Config]]:
+        """Return the number of founders, and the configurations of these and of the machines that may join later."""
+        size = self.world.rng("cluster").choice((1, 2, 3, 3, 3, 3, 4, 5))
+        spares = 2 if size == 5 else 3
+        return size, [config_of(number, size, self.world) for number in range(size + spares)]
 
     def _prepare_clients(self) -> None:
         self.scene = scene = Scene(self.world, self.nodes, self.invariants, self.reference)
@@ -203,6 +209,10 @@ class Cluster:
             self.directories.is_over = True
             healed_at = self.world.now
         self.scene.is_over = True
+        return self._finish(healed_at)
+
+    def _finish(self, healed_at: float) -> Result:
+        """Wait for the cluster to recover, and run the final checks."""
         for watcher in self.watchers:
             watcher.settle()
         self._await_service(healed_at + LIVENESS_SECONDS)
@@ -245,21 +255,10 @@ class Cluster:
 
     def _await_calm(self, deadline: float) -> None:
         """Wait until all members have the same applied index and all watchers have caught up."""
-        is_calm = self._recovers(deadline, self._is_calm)
+        is_calm = self.world.run_until(deadline, self._is_calm)
         applied = [node.applied_index() for node in self.membership.members]
         seen = [watcher.next_revision for watcher in self.watchers]
         require(is_calm, "liveness", f"members have applied {applied}, watchers expect {seen}")
-
-    def _recovers(self, deadline: float, is_done: Callable[[], bool]) -> bool:
-        """Return whether ``is_done`` becomes true in time.
-
-        A member retries a snapshot's dead sender for 18 s before it accepts another offer. The time limit starts again
-        after that wait, which can begin after the faults have stopped.
-        """
-        if self.world.run_until(deadline, is_done):
-            return True
-        lost_sender_at = max(node.lost_sender_at for node in self.nodes)
-        return self.world.run_until(lost_sender_at + LIVENESS_SECONDS, is_done)
 
     def _is_calm(self) -> bool:
         """Return whether all members have the same applied index and all watchers have caught up."""
@@ -295,7 +294,7 @@ class Cluster:
             return node.node_id not in conf.voters
 
         self.world.after(0.0, attempt)
-        is_served = self._recovers(deadline, is_ok)
+        is_served = self.world.run_until(deadline, is_ok)
         require(is_served, "liveness", f"{node.name} does not serve: {calls and calls[-1]}")
 
 

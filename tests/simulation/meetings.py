@@ -18,6 +18,7 @@ from msgspec.structs import replace
 
 from tests.simulation.cluster import LIVENESS_SECONDS, Result, config_of
 from tests.simulation.connections import Answer, NativeConnection
+from tests.simulation.invariants.applied_once import AppliedOnce
 from tests.simulation.invariants.durable_member import LOG_DIRECTORY, durable_log
 from tests.simulation.invariants.invariant import Invariant, Invariants, Observed, require
 from tests.simulation.link import Link
@@ -92,7 +93,7 @@ class Meeting:
         self.world = world
         self.rng = world.rng("meeting")
         self.eras = Eras()
-        invariants = Invariants([self.eras])
+        invariants = Invariants([self.eras, AppliedOnce()])
         configs = [config_of(number, founders, world) for number in range(machines)]
         places = {each.listen_peer_urls[0]: each.member_id() for each in configs}
         self.network = Network(world, places, lambda _sender, _message: None)

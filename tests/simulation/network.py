@@ -72,7 +72,7 @@ class Network:
             self._world.counts["lost"] = self._world.counts.get("lost", 0) + 1
             return True
         # Never duplicate a forwarded proposal. A duplicate would be harmful, and real TCP links do not produce any.
-        is_twice = rng.random() < link.duplication and type(message) is not ForwardProposal
+        is_twice = rng.random() < link.duplication and not isinstance(message, ForwardProposal)
         copies = 2 if is_twice else 1
         for _ in range(copies):
             if not self._world.is_mild and self._late_rng.random() < _LATE_SHARE:

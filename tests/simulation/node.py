@@ -47,6 +47,7 @@ from zetcd.core.apply import Applier
 from zetcd.core.membership import JoinIdentity
 from zetcd.core.wal.segment import parse_segment_name
 from zetcd.errors import DiskFailed, ExitCode, NotCapable, ZetcdError
+from zetcd.gateway.pending import Pending
 from zetcd.messages.base import Message
 from zetcd.messages.client import WATCH_CREDIT_INITIAL
 from zetcd.messages.codec import encode
@@ -172,8 +173,6 @@ class SimulatedNode:
         #: If the node lost entries or a checkpoint but still counts toward the quorum, the last index that it had
         #: before the loss. Otherwise 0.
         self.owes: Index = 0
-        #: When the node last gave up fetching a snapshot from a sender that no longer listens.
-        self.lost_sender_at = float("-inf")
         #: Whether the simulated administrator is working on the node, which prevents anything else from starting it.
         self.is_held = False
         #: Called when the node cannot recover without an administrator.
@@ -253,6 +252,8 @@ class SimulatedNode:
             if message.role is Role.LEADER:  # type: ignore[attr-defined]
                 self.led_term = message.term  # type: ignore[attr-defined]
             self._invariants.leader(self, message)  # type: ignore[arg-type]
+        elif isinstance(message, Propose) and sender in GATEWAYS and message.batch_id:
+            self._invariants.proposed(message, self._requests_of(sender, message.batch_id))
         elif kind is LeaderRequest:
             self._invariants.asked_leader(self, message)  # type: ignore[arg-type]
         elif kind is ApplyWait and self.on_apply_wait is not None:
@@ -268,10 +269,11 @@ class SimulatedNode:
         elif kind is SnapshotFetched and not message.error:  # type: ignore[attr-defined]
             self.world.note("fetched", f"{self.name} {message}")
             self._invariants.offered(self, message.offer.snapshot)  # type: ignore[attr-defined]
-        elif isinstance(message, SnapshotFetched) and not any(
-            url in self._network.snapshots.listeners for url in message.offer.source_urls
-        ):
-            self.lost_sender_at = self.world.now
+
+    def _requests_of(self, gateway: Address, batch_id: int) -> list[Pending]:
+        if self.is_released:
+            return []
+        return self.processes[gateway].actor._core.service._queues.proposals.requests_of(batch_id)
 
     def _observe_disk(self, kind: str) -> None:
         """Check the invariants after a file is removed, before the next sync makes anything else durable."""

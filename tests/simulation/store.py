@@ -21,8 +21,8 @@ from tests.simulation.invariants.invariant import require
 from zetcd.core.mvcc.backend import BackendSize, Table
 from zetcd.runtime.files import checkpoint_tables
 from zetcd.runtime.files.checkpoint_tables import TablesDescription
-from zetcd.runtime.files.checkpoints import TABLES_NAME
 from zetcd.runtime.files.durable import FileSystem
+from zetcd.runtime.lmdb.file_names import TABLES_NAME
 
 #: The file header, which contains the size in bytes of the tables that follow.
 _LENGTH: Final = struct.Struct(">Q")

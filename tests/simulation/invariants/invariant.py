@@ -12,7 +12,8 @@ from tests.simulation.world import Violation
 from zetcd.common.scalars import Index, NodeID
 from zetcd.config import Config
 from zetcd.core.apply import Applier
-from zetcd.messages.node import LeaderInfo, LeaderRequest
+from zetcd.gateway.pending import Pending
+from zetcd.messages.node import LeaderInfo, LeaderRequest, Propose
 from zetcd.messages.raft import PeerMessage, SnapshotMetadata
 from zetcd.messages.snapshot import CheckpointMarked
 from zetcd.messages.storage import StorageAppend, StorageApply, WalState
@@ -26,6 +27,7 @@ class Observed(Protocol):
     node_id: NodeID
     disk: MemoryFileSystem
     config: Config
+    is_released: bool
     has_lost_disk: bool
     owes: Index
 
@@ -64,6 +66,9 @@ class Invariant:
 
     def applied(self, node: Observed, applier: Applier) -> None:
         """Observe the apply actor after each pass through its loop."""
+
+    def proposed(self, message: Propose, requests: Sequence[Pending]) -> None:
+        """Observe a gateway proposing a batch. ``requests`` is empty if it runs the released version."""
 
     def acknowledged(self, batch: bytes) -> None:
         """Observe a gateway receiving the results of a batch."""
@@ -152,6 +157,10 @@ class Invariants(Invariant):
     def recovered(self, node: Observed, message: WalState) -> None:
         for each in self._all:
             each.recovered(node, message)
+
+    def proposed(self, message: Propose, requests: Sequence[Pending]) -> None:
+        for each in self._all:
+            each.proposed(message, requests)
 
     def acknowledged(self, batch: bytes) -> None:
         for each in self._all:

@@ -19,6 +19,7 @@ from tests.simulation.cluster import Result, config_of
 from tests.simulation.disk import kill_at
 from tests.simulation.history import Call, Outcome
 from tests.simulation.invariants.alarms_justified import AlarmsJustified
+from tests.simulation.invariants.applied_once import AppliedOnce
 from tests.simulation.invariants.committed_immutable import CommittedImmutable
 from tests.simulation.invariants.durable_member import LOG_DIRECTORY, checkpoint_files, durable_log
 from tests.simulation.invariants.election_safety import ElectionSafety
@@ -64,7 +65,9 @@ class Accident:
         reference = Reference(open_applier(configs[0], MemoryBackend()))
         of_raft = [self._elections, VotesUpToDate(logs), LogMatching(logs), logs, self._committed]
         complete = LeaderCompleteness(logs, self._committed)
-        invariants = Invariants([*of_raft, reference, complete, self._promises, AlarmsJustified()])
+        invariants = Invariants(
+            [*of_raft, reference, complete, self._promises, AlarmsJustified(), AppliedOnce()]
+        )
         places = {each.listen_peer_urls[0]: each.member_id() for each in configs}
         network = Network(world, places, lambda sender, sent: invariants.sent(by_id[sender], sent))
         self.nodes = [RepairingNode(world, each, network, invariants) for each in configs]
