@@ -43,6 +43,12 @@ class ArenaSetting:
     is_proxied: bool = False
     #: Whether snapshot transfers between members pass through proxies.
     has_snapshot_proxies: bool = False
+    #: Whether snapshots have their own port, rather than sharing the peer port.
+    has_snapshot_port: bool = True
+    #: Whether peer traffic is encrypted, which the proxies do not support.
+    has_peer_tls: bool = False
+    #: Whether the fault cannot run on a `Site`, even without proxies.
+    needs_loopback: bool = False
     #: Configuration lines for the ``[snapshot]`` section.
     snapshot: str = ""
     #: Data directory overrides, keyed by member number.
@@ -51,6 +57,8 @@ class ArenaSetting:
     log_paths: Mapping[int, Path] = field(default_factory=dict)
     #: Environment variables for the nodes, in addition to those inherited from this process.
     environment: Mapping[str, str] = field(default_factory=dict)
+    #: Command prefixes that apply from the first start, keyed by member number.
+    prefixes: Mapping[int, Sequence[str]] = field(default_factory=dict)
     #: The directory containing the ``zetcd`` executable of another build, or None to use the current build.
     programs: Path | None = None
     #: The machines that the members run on, or None to use the loopback interface.
@@ -64,11 +72,13 @@ class ArenaNode(SiteNode):
         self, name: str, directory: Path, ports: Sequence[int], setting: ArenaSetting
     ) -> None:
         super().__init__(name, directory, ports[:3])
-        self.proxy_port, self.snapshot_port = ports[3], ports[4]
+        self.proxy_port = ports[3]
+        self.snapshot_port = ports[4] if setting.has_snapshot_port else 0
         self._setting = setting
         if setting.site is not None:
             setting.site.place(self)
-            self.peer_scheme = "https" if setting.site.surroundings.tls else "tcp"
+        if setting.has_peer_tls or (setting.site is not None and setting.site.surroundings.tls):
+            self.peer_scheme = "https"
         self.data_dir_path = directory / "data"
         #: A command prefix, such as ``strace``, to use when the node is restarted.
         self.prefix: list[str] = []
@@ -91,7 +101,7 @@ class ArenaNode(SiteNode):
             extra += "log-bytes-min = 0\n"
         if self.site is not None and "election-timeout" not in extra:
             lines += self.site.settings
-        if self.site is not None and self.site.surroundings.tls:
+        if self.peer_scheme == "https":
             extra += "[peer-transport-security]\nauto-tls = true\n"
         super().write_config(initial_cluster, lines + extra)
 
@@ -140,6 +150,8 @@ class Arena(Cluster):
             self.arena_nodes[number].data_dir_path = path
         for number, path in setting.log_paths.items():
             self.nodes[number].log_path = path
+        for number, prefix in setting.prefixes.items():
+            self.arena_nodes[number].prefix = list(prefix)
         initial_cluster = ",".join(
             f"{node.name}={node.advertised_url}" for node in self.arena_nodes
         )

@@ -11,6 +11,15 @@ from tests.robustness.faults.crowds import MassExpiry, WatchFlood
 from tests.robustness.faults.devices import TROUBLES, DeviceTrouble, Incident, PowerLoss
 from tests.robustness.faults.disk import DiskFull, FailingDisk, SlowDisk
 from tests.robustness.faults.fault import Fault
+from tests.robustness.faults.interrupted_work import (
+    CatchUp,
+    Defragmentation,
+    LearnerJoin,
+    LogRepair,
+    SnapshotTransfer,
+    StoreRepair,
+)
+from tests.robustness.faults.leader_loss import WAYS, MixedLeaders
 from tests.robustness.faults.log_files import FlippedBits, FlippedStoreBits, LostSectors, TornTail
 from tests.robustness.faults.network import BadNetwork, Flapping, Partition
 from tests.robustness.faults.processes import KillActor, KillMember, StopActor, StopReader
@@ -132,10 +141,22 @@ def _stores() -> list[FaultFactory]:
     ]
 
 
+def _leaders() -> list[FaultFactory]:
+    return [
+        MixedLeaders,
+        *(partial(CatchUp, way, sync_ms=100 if way == "stopped" else 0) for way in WAYS),
+        *(partial(SnapshotTransfer, way, has_tls=way == "paused") for way in WAYS),
+        *(partial(LearnerJoin, way) for way in WAYS),
+        *(partial(StoreRepair, way) for way in WAYS),
+        partial(LogRepair, "killed", size=5),
+        *(partial(Defragmentation, way) for way in WAYS),
+    ]
+
+
 def all_faults() -> list[FaultFactory]:
     """Return a factory for each fault, sorted by fault table row."""
     found = _processes() + _networks() + _clocks() + _disks() + _files_and_crowds() + _stores()
-    return sorted(found + _devices(), key=lambda make: make().row)
+    return sorted(found + _devices() + _leaders(), key=lambda make: make().row)
 
 
 #: A short selection with one fault from each row. Row 21 is omitted because its rounds are slow.
@@ -162,4 +183,6 @@ SHORT: Final[tuple[FaultFactory, ...]] = (
     RebuiltStore,
     lambda: EmptyDisk(is_alone=True),
     lambda: DeviceTrouble(Incident("a stall", "the leader", "EIO"), file_system="xfs"),
+    MixedLeaders,
+    lambda: SnapshotTransfer("killed"),
 )

@@ -186,7 +186,7 @@ def _is_forwarded_proposal(message: bytes) -> bool:
     In a real cluster, neither TCP nor any other layer between members duplicates these messages.
     """
     kind, body = _PEER_HEADER.unpack_from(message)[2], message[_PEER_HEADER.size :]
-    return kind == KIND_RAFT and type(_DECODER.decode(body)) is ForwardProposal
+    return kind == KIND_RAFT and isinstance(_DECODER.decode(body), ForwardProposal)
 
 
 class _Pump:

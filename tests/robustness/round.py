@@ -152,9 +152,10 @@ class _Round:
         directory.mkdir(parents=True, exist_ok=True)
         setting = self._fault.setting(directory)
         setting.programs, setting.site = programs, site
-        if site is not None and (setting.is_proxied or setting.has_snapshot_proxies):
+        is_local = setting.needs_loopback or setting.is_proxied or setting.has_snapshot_proxies
+        if site is not None and is_local:
             self._report.verdict = Verdict.NOT_AVAILABLE
-            self._report.reason = "this fault has a network of its own, on loopback"
+            self._report.reason = "this fault runs only on loopback"
             return
         with Arena(directory, setting, self._report.seed) as arena:
             self._fault.prepare(arena)

@@ -7,6 +7,7 @@ from pathlib import Path
 from random import Random
 from typing import Final
 
+from tests.integration.cluster import Node
 from tests.logs import whole_lines
 from tests.robustness.arena import ArenaNode, ArenaSetting
 from tests.robustness.faults.fault import RECOVERY_SECONDS_MAX, Fault, Stage
@@ -16,7 +17,7 @@ from zetcd.errors import ZetcdError
 from zetcd.messages.kv import PutRequest, TxnRequest, TxnResponse
 
 #: Use small segments so that the log is compacted early. Requests must be limited to fit in these segments.
-_SMALL_SEGMENTS: Final = """
+SMALL_SEGMENTS: Final = """
 max-request-bytes = 16384
 [gateway]
 batch-bytes-max = 4096
@@ -40,10 +41,10 @@ class NeedsSnapshot(Fault):
     """Base class for faults in which a follower needs a log entry that all other members have discarded."""
 
     def setting(self, directory: Path) -> ArenaSetting:
-        return ArenaSetting(extra=_SMALL_SEGMENTS, snapshot=_SLOW_STREAM, has_snapshot_proxies=True)
+        return ArenaSetting(extra=SMALL_SEGMENTS, snapshot=_SLOW_STREAM, has_snapshot_proxies=True)
 
-    def release_logs(self, stage: Stage, follower: ArenaNode) -> None:
-        """Keep writing until the other members have compacted their logs past the last entry on ``follower``."""
+    def release_logs(self, stage: Stage, follower: Node | None) -> None:
+        """Keep writing until all members except ``follower`` have discarded the entries that exist now."""
         others = [node for node in stage.arena.arena_nodes if node is not follower]
         base = _last_index(others[0])
         with Client(others[0].endpoint) as client:
@@ -58,7 +59,7 @@ class NeedsSnapshot(Fault):
 
         stage.expect(stage.wait(is_released, 3 * RECOVERY_SECONDS_MAX), "no log was released")
 
-    def wait_fetched(self, stage: Stage, follower: ArenaNode, count: int) -> None:
+    def wait_fetched(self, stage: Stage, follower: Node, count: int) -> None:
         """Wait until ``follower`` has fetched a total of ``count`` snapshots."""
         has_it = stage.wait(
             lambda: events(follower, "snapshot fetched") >= count, 2 * RECOVERY_SECONDS_MAX
@@ -136,7 +137,7 @@ def _serves_old_state(stage: Stage, node: ArenaNode) -> bool:
     return stage.wait(has_keys)
 
 
-def events(node: ArenaNode, name: str) -> int:
+def events(node: Node, name: str) -> int:
     """Count the occurrences of an event in a node's log output."""
     lines = (
         json.loads(line) for line in whole_lines(node.log_path).splitlines() if line.startswith("{")

@@ -198,7 +198,7 @@ class ReturningDisk(_StoreFault):
         else:
             node.start()
         arena.wait_serving()
-        stage.expect(stage.wait(lambda: _all_vote(keeper)), f"{node.name} was not admitted")
+        stage.expect(stage.wait(lambda: all_vote(keeper)), f"{node.name} was not admitted")
         absent.kill()
         # Write enough that the other members' logs cannot overtake the keeper's before it is restarted.
         count = 400 if self._may_lose else 30
@@ -235,7 +235,7 @@ class ReturningDisk(_StoreFault):
                 shutil.rmtree(node.data_dir)
 
 
-def _all_vote(node: ArenaNode) -> bool:
+def all_vote(node: Node) -> bool:
     """Return whether ``node`` reports that the cluster can tolerate a member failure."""
     try:
         with Client(node.endpoint, timeout=2.0) as client:

@@ -1,0 +1,169 @@
+"""Takes the leader away, and checks what that costs the clients (rows 23 and 24 of the fault table)."""
+
+from __future__ import annotations
+
+import contextlib
+import signal
+import time
+from collections.abc import Iterator, Sequence
+from pathlib import Path
+from typing import Final
+
+import psutil
+
+from tests.compatibility import released
+from tests.compatibility.record import RELEASES
+from tests.environment import CURRENT_BUILD
+from tests.integration.cluster import Node
+from tests.integration.monitoring import metrics
+from tests.robustness.arena import ArenaSetting
+from tests.robustness.faults.fault import Fault, Stage
+from tests.robustness.faults.stores import all_vote
+from tests.robustness.patient_clients import CALL_SECONDS_MAX, PatientClients
+from tests.waiting import wait_until
+
+#: With this setting, a slow recovery shows as a long pause, and a failed call always means that it was lost.
+PATIENT_GATEWAY: Final = f'[gateway]\nrequest-timeout = "{CALL_SECONDS_MAX}s"\n'
+WAYS: Final = ("stopped", "killed", "paused")
+#: The last release that relays proposals to the leader of a later term.
+_UNBOUND_RELEASE: Final = "0.8.0"
+
+
+class LeaderLoss:
+    """One loss of the leader, with patient clients at every member."""
+
+    def __init__(self, stage: Stage, leader: Node, witnesses: Sequence[Node]) -> None:
+        """``witnesses`` are the members that keep serving. Their clients hold the locks."""
+        self.clients = PatientClients(b"patient/%d/" % stage.strikes)
+        #: The number of writes that the witnesses have proposed again.
+        self.repeated = 0
+        self._stage, self._leader, self._witnesses = stage, leader, witnesses
+        self._lost_at = 0.0
+
+    @contextlib.contextmanager
+    def observed(self, ttl: int) -> Iterator[None]:
+        """Run the clients during a block that calls `strike`, and then check their locks and counters."""
+        arena, clients = self._stage.arena, self.clients
+        with contextlib.closing(clients):
+            for node in arena.running:
+                clients.attend(node.name, node.client_port, node.endpoint)
+            for node in self._witnesses:
+                clients.hold_locks(node.name, ttl)
+            self._wait_writes(self._witnesses)
+            before = _repeated_writes(self._witnesses)
+            yield
+            self._wait_writes(arena.nodes)
+            self._stage.complaints += clients.finish(self._witnesses[0].name)
+            self.repeated = _repeated_writes(self._witnesses) - before
+
+    def strike(self, way: str) -> float:
+        """Take the leader away until the witnesses accept writes again, and return how long the writes paused."""
+        self._lost_at = time.monotonic()
+        with _absent(self._leader, way):
+            self._wait_writes(self._witnesses)
+            names = [each.name for each in self._witnesses]
+            return self.clients.longest_pause(names, self._lost_at)
+
+    def report(self, text: str, promised: Sequence[Node]) -> None:
+        """Note the cost, and record a violation if a call has failed at one of the members in ``promised``."""
+        others = [each.name for each in self._stage.arena.nodes if each is not self._leader]
+        failed = self.clients.failures(others, self._lost_at)
+        self._stage.note(f"{text}, {self.repeated} writes repeated, {len(failed)} calls failed")
+        broken = self.clients.failures([each.name for each in promised], self._lost_at)
+        shown = "; ".join(f"{each}: {each.error}" for each in broken[:3])
+        self._stage.expect(not broken, f"{len(broken)} calls failed at other members: {shown}")
+
+    def _wait_writes(self, nodes: Sequence[Node]) -> None:
+        names, since = [each.name for each in nodes], time.monotonic()
+        wait_until(lambda: self.clients.have_written(names, since), f"{names} accept writes")
+
+
+@contextlib.contextmanager
+def _absent(node: Node, way: str) -> Iterator[None]:
+    processes = node.processes()
+    if way == "paused":
+        _signal(processes, signal.SIGSTOP)
+        try:
+            yield
+        finally:
+            _signal(processes, signal.SIGCONT)
+        return
+    if way == "killed":
+        node.kill()
+    else:
+        assert node.stop() == 0, f"{node.name} did not stop cleanly"
+    yield
+    node.start()
+
+
+def _signal(processes: Sequence[psutil.Process], number: signal.Signals) -> None:
+    for process in processes:
+        with contextlib.suppress(psutil.NoSuchProcess):
+            process.send_signal(number)
+
+
+def metric(node: Node, name: str) -> int:
+    """Return the sum of a metric's samples, which is 0 if the member's release lacks the metric."""
+    lines = metrics(node).splitlines()
+    return int(sum(float(line.split()[-1]) for line in lines if line.startswith(name)))
+
+
+def _repeated_writes(nodes: Sequence[Node]) -> int:
+    return sum(metric(each, "zetcd_gateway_repeated_writes_total") for each in nodes)
+
+
+class MixedLeaders(Fault):
+    """Kills and pauses leaders of both releases, in a cluster whose first member does not bind proposals to terms."""
+
+    row = 23
+    name = f"leaders of {_UNBOUND_RELEASE} and of this release are killed and paused"
+    slowdown = 3
+
+    def missing(self) -> str:
+        revision = RELEASES[_UNBOUND_RELEASE]
+        is_here = released.is_in_history(revision)
+        return "" if is_here else f"{revision} is not in this clone's history"
+
+    def setting(self, directory: Path) -> ArenaSetting:
+        return ArenaSetting(
+            extra=PATIENT_GATEWAY,
+            has_many_checkpoints=False,
+            environment=released.environment_of(_UNBOUND_RELEASE),
+            prefixes={1: CURRENT_BUILD, 2: CURRENT_BUILD},
+            needs_loopback=True,
+        )
+
+    def inject(self, stage: Stage) -> None:
+        old, first, second = stage.arena.nodes
+        assert [_is_old(each) for each in stage.arena.nodes] == [True, False, False]
+        steps = ((first, "killed"), (old, "paused"), (second, "paused"), (old, "killed"))
+        repeated = sum(self._lose(stage, leader, way) for leader, way in steps)
+        stage.expect(repeated > 0, "no write was proposed again")
+
+    def _lose(self, stage: Stage, target: Node, way: str) -> int:
+        """Make ``target`` the leader, take it away, and return the number of repeated writes."""
+        arena = stage.arena
+        wait_until(lambda: all_vote(target), "the cluster can lose a member")
+        arena.move_leader(target)
+        leader, term = arena.leader_and_term()
+        others = [each for each in arena.nodes if each is not leader]
+        loss = LeaderLoss(stage, leader, others)
+        with loss.observed(ttl=10):
+            pause = loss.strike(way)
+        stage.strikes += 1
+        successor, last_term = arena.leader_and_term()
+        # In a further election, which a busy machine can cause, a leader of the earlier release may have been lost.
+        is_promised = not _is_old(leader) and last_term == term + 1
+        loss.report(
+            f"{_release(leader)} {way}, {_release(successor)} leads: pause {pause:.2f} s",
+            [each for each in others if is_promised and not _is_old(each)],
+        )
+        return loss.repeated
+
+
+def _release(node: Node) -> str:
+    return wait_until(node.status, f"{node.name} responds").version
+
+
+def _is_old(node: Node) -> bool:
+    return _release(node) == _UNBOUND_RELEASE
