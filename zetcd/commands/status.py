@@ -123,7 +123,7 @@ def query_default_nodes(usual_config: Path) -> list[NodeReply]:
     if Path(default.data_dir).exists():
         return [_query(default)]
     try:
-        usual_config.read_bytes()
+        usual_config.open("rb").close()
         return [_query(load_config(usual_config))]
     except FileNotFoundError:
         reason = f"no node is running on this machine, and {usual_config} does not exist"

@@ -10,6 +10,7 @@ from pathlib import Path
 from typing import Final, NamedTuple
 
 from zetcd.common.saved_text import plain_text
+from zetcd.config.loading import read_saved
 from zetcd.config.tree import Config
 
 #: The environment file that contains the object store credentials. Only root can read it.
@@ -41,10 +42,23 @@ def setup_directory(config: Config) -> Path | None:
     return directory if is_set_up else None
 
 
+def comment_warnings(text: str, file: Path) -> list[str]:
+    """Return a warning for each value in an environment file that a comment seems to follow.
+
+    Such a value is not shortened, because a password may contain ``#``.
+    """
+    commented = r"""(?m)^[ \t]*(\w+) *=(?> *"(?:\\.|[^"\\])*"| *'[^']*'|).*[ \t]#"""
+    return [
+        f"{name} in {file} seems to end with a comment, which systemd takes as part of the value. Move the "
+        "comment to its own line, or put the whole value in quotes"
+        for name in re.findall(commented, text)
+    ]
+
+
 def archive_target(directory: Path) -> ArchiveTarget | None:
     """Return the archive's target, or None if no command of this release has recorded it yet."""
     try:
-        text = plain_text((directory / TARGET_NAME).read_bytes())
+        text = plain_text(read_saved(directory / TARGET_NAME))
         lines = re.findall(r'^[ \t]*(\w+)="(.*)"[ \t]*$', text, re.MULTILINE)
         values = {name: re.sub(r"\\(.)", r"\1", value) for name, value in lines}
         return ArchiveTarget(values[URL_VARIABLE], values[RECIPIENT_VARIABLE])

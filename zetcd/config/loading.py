@@ -6,6 +6,7 @@ This is the only module that depends on the environment. It looks up the tempora
 from __future__ import annotations
 
 import dataclasses
+import errno
 import hashlib
 import os
 import re
@@ -14,6 +15,7 @@ import stat
 import tempfile
 import tomllib
 from collections.abc import Mapping
+from contextlib import suppress
 from pathlib import Path
 from typing import Final
 
@@ -49,7 +51,21 @@ _LISTS: Final = (
     ("listen_client_http_urls", ""),
     ("listen_metrics_urls", ""),
 )
+#: Far more than any configuration needs. The limit catches a snapshot or a device that was named by mistake.
+_FILE_BYTES_MAX: Final = 16 * 1024 * 1024
+#: How deeply TOML tables and arrays may be nested. A valid configuration needs three levels.
+_DEPTH_MAX: Final = 32
 _PORT_0: Final = re.compile(r"(?<=:)0(?=/?(?:,|$))")
+
+
+def read_saved(path: Path) -> bytes:
+    """Return the content of a text file. Raise `OSError` if it is unreadable or too large."""
+    with path.open("rb") as file:
+        content = file.read(_FILE_BYTES_MAX + 1)
+    if len(content) > _FILE_BYTES_MAX:
+        reason = f"the file exceeds the limit of {_FILE_BYTES_MAX} bytes"
+        raise OSError(errno.EFBIG, reason, str(path))
+    return content
 
 
 def read_text(path: Path) -> str:
@@ -61,7 +77,7 @@ def read_text(path: Path) -> str:
         OSError: the file cannot be read.
         ValueError: the file cannot be decoded. The message includes the line number.
     """
-    return with_newlines(decode_text(path.read_bytes()))
+    return with_newlines(decode_text(read_saved(path)))
 
 
 def _section_hints() -> dict[str, str]:
@@ -107,11 +123,26 @@ def load_config(path: Path | str | None = None) -> Config:
     return parse_config(text, source=str(path))
 
 
+def parse_toml(text: str) -> dict[str, object]:
+    """Parse TOML that a user wrote. Raise `ValueError` if it is invalid or nested too deeply."""
+    with suppress(RecursionError):
+        if _is_within(table := tomllib.loads(text), _DEPTH_MAX):
+            return table
+    raise ValueError(f"tables or arrays are nested more than {_DEPTH_MAX} levels deep")
+
+
+def _is_within(value: object, depth: int) -> bool:
+    items = list(value.values()) if isinstance(value, dict) else value
+    if not isinstance(items, list):
+        return True
+    return depth > 0 and all(_is_within(each, depth - 1) for each in items)
+
+
 def parse_config(text: str, source: str = "") -> Config:
     """Parse TOML text into a configuration. Raise `ConfigError` if it is invalid."""
     try:
-        table = tomllib.loads(text)
-    except tomllib.TOMLDecodeError as error:
+        table = parse_toml(text)
+    except ValueError as error:
         problem = Problem(
             "syntax", "", str(error), "fix the TOML syntax (note that strings must be quoted)"
         )

@@ -6,6 +6,7 @@ import tomllib
 from typing import Final
 
 from zetcd.config import config_from_table
+from zetcd.config.loading import parse_toml
 from zetcd.config.rules import toml_of
 from zetcd.errors import ConfigError
 from zetcd.operator import names as paths
@@ -55,16 +56,16 @@ def config_of(
 def problems_of(names: Names, template: Template) -> str:
     """Return a description of any problems in ``spec.config``, or an empty string if it is valid."""
     try:
-        for key in tomllib.loads(template.config):
+        for key in parse_toml(template.config):
             if key in _FIELDS:
                 return f"{key} cannot be set in spec.config; use {_FIELDS[key]} instead"
             if key in _RESERVED or key.endswith("-urls"):
                 return f"{key} is managed by the operator; remove it from spec.config"
         config_from_table(_table(names, f"{names.cluster}-0", "check", template, ()))
-    except tomllib.TOMLDecodeError as error:
-        return f"spec.config is not valid TOML: {error}; note that strings must be quoted"
     except ConfigError as error:
         return "spec.config: " + " / ".join(map(str, error.problems))
+    except ValueError as error:
+        return f"spec.config is not valid TOML: {error}; note that strings must be quoted"
     return ""
 
 

@@ -18,7 +18,9 @@ from zetcd.config.installation import (
     RECIPIENT_VARIABLE,
     TARGET_NAME,
     URL_VARIABLE,
+    comment_warnings,
 )
+from zetcd.config.loading import read_saved
 from zetcd.core.archive.hold import HOLD_NAME, NOTHING_ARCHIVED
 from zetcd.core.archive.summary import ArchiveSummary
 from zetcd.errors import ExitCode
@@ -66,9 +68,11 @@ def _editable_text(variables: dict[str, str]) -> str:
 def with_edits(host: Host, secret: ClusterSecret) -> ClusterSecret:
     """Return the secret with the credentials that the archiver uses, which an administrator may have edited."""
     path = host.directory / CREDENTIALS_NAME
-    text = plain_text(path.read_bytes()).removeprefix(_FIRST_LINE) if path.exists() else ""
+    text = plain_text(read_saved(path)).removeprefix(_FIRST_LINE) if path.exists() else ""
     if not text.strip() or text == environment_text(secret.archive.variables):
         return secret
+    for warning in comment_warnings(text, path):
+        print_line(f"Warning: {warning}.")
     variables = {}
     for name, double, single, bare in _ASSIGNMENT.findall(text):
         if _UNDECODABLE in double + single + bare:
@@ -90,7 +94,7 @@ def write_retention(host: Host, retention: str) -> None:
     path = host.directory / units.RETENTION_NAME
     if not path.exists():
         host.write(path, _editable_text({units.RETENTION_VARIABLE: retention}), FileMode.MEMBER)
-    elif _UNDECODABLE not in (text := plain_text(path.read_bytes())):
+    elif _UNDECODABLE not in (text := plain_text(read_saved(path))):
         host.write(path, text, FileMode.MEMBER)
 
 

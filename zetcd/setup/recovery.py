@@ -226,9 +226,11 @@ def archive_named_in(recovery_file: Path) -> str:
     # A line that is exactly as zetcd wrote it takes precedence over an indented one.
     for line in sorted(lines, key=lambda each: not each.startswith(_ARCHIVE_LINE)):
         if found := re.fullmatch(r"\s*#\sarchive:\s+(\S.*)", line):
+            Identities(recovery_file)  # This refuses the rest of a URL that was wrapped.
             return _without_padding(found[1], [each for each in lines if each != line])
     raise SetupError(
-        f"{recovery_file} is not a recovery file created by zetcd init", ExitCode.CONFIG
+        f"{recovery_file} is not a recovery file created by zetcd init: it lacks the line '{_ARCHIVE_LINE}URL'",
+        ExitCode.CONFIG,
     )
 
 

@@ -3,17 +3,20 @@
 from __future__ import annotations
 
 import re
+from collections.abc import Callable
 from pathlib import Path
 from typing import Final
 
-from zetcd.common.saved_text import decode_text
+from zetcd.common.saved_text import decode_text, with_newlines
+from zetcd.config.installation import comment_warnings
+from zetcd.config.loading import read_saved
 from zetcd.standby.source import SourceOptions
 
 #: The environment file for the replicator's systemd unit, stored next to ``config.toml``.
 FILE_NAME: Final = "standby.env"
 _PREFIX: Final = "ZETCD_STANDBY_"
 _ASSIGNMENT: Final = re.compile(
-    rf"""^[ \t]*{_PREFIX}(\w+)=(?:"((?:[^"\\]|\\.)*)"|'([^']*)'|([^\n]*))""",
+    rf"""(?:^|(?<=\r))[ \t]*{_PREFIX}(\w+)=(?:"((?:[^"\\]|\\.)*)"|'([^']*)'|([^\r\n]*))""",
     re.MULTILINE | re.DOTALL,
 )
 
@@ -31,12 +34,21 @@ def from_options(options: SourceOptions) -> dict[str, str]:
     return {_PREFIX + name: value for name, value in values.items() if value}
 
 
-def read(directory: Path) -> dict[str, str]:
-    """Read ``standby.env`` into a dict keyed by flag name. The dict is empty if the file does not exist."""
+def read(directory: Path, warn: Callable[[str], None] = lambda _: None) -> dict[str, str]:
+    """Read ``standby.env`` into a dict keyed by flag name. The dict is empty if the file does not exist.
+
+    ``warn`` is told of the lines that probably do not mean what their author intended.
+    """
+    file = directory / FILE_NAME
     try:
-        text = decode_text((directory / FILE_NAME).read_bytes(), "replace")
+        text = decode_text(read_saved(file), "replace")
     except FileNotFoundError:
         return {}
+    for warning in comment_warnings(with_newlines(text), file):
+        warn(warning)
+    unread = with_newlines(_ASSIGNMENT.sub("", text))
+    for name in re.findall(rf"(?m)^[^#;\n]*?({_PREFIX}\w+)", unread):
+        warn(f"{name} in {file} is ignored, because its line does not begin with {name}=")
     return {
         name.lower(): re.sub(r'\\([\\"$`])', r"\1", double) or single or plain.strip()
         for name, double, single, plain in _ASSIGNMENT.findall(text)

@@ -2,17 +2,21 @@
 
 from __future__ import annotations
 
+import re
 import subprocess
+import textwrap
 
 import pytest
 from msgspec.structs import replace
 
 from zetcd.backup.stores.age_keys import Identities, write_identity
+from zetcd.commands.etcd.config_file import load_yaml
 from zetcd.commands.zetcdctl.member_profile import member_profile
 from zetcd.common.keys.curve import read_pair, read_public, write_keys
 from zetcd.common.keys.encryption import read_keys
+from zetcd.config import load_config
 from zetcd.config.installation import archive_target
-from zetcd.errors import InvalidArgument
+from zetcd.errors import ConfigError, InvalidArgument
 from zetcd.setup import archiving, units
 from zetcd.setup.host import Host
 from zetcd.setup.recovery import archive_named_in, make_recovery_file
@@ -23,6 +27,7 @@ from zetcd.standby import variables
 EDITORS = {
     "byte-order mark": lambda text: text.encode("utf-8-sig"),
     "UTF-16": lambda text: text.replace("\n", "\r\n").encode("utf-16"),
+    "CR": lambda text: text.replace("\n", "\r").encode(),
     "indented": lambda text: ("  " + text.replace("\n", "\n\t")).encode(),
     "trailing spaces": lambda text: text.replace("\n", "  \n").encode(),
 }
@@ -33,6 +38,13 @@ COMMENTS = {
 JOINED = {
     "joined by spaces": lambda text: text.replace("\n", " ").encode(),
     "joined by nothing": lambda text: text.replace("\n", "").encode(),
+}
+PASTED = {
+    "title": lambda text: f"Production cluster\n\n{text}".encode(),
+    "quoted": lambda text: f'"{text}"'.encode(),
+    "quoted lines": lambda text: re.sub(".+", r"“\g<0>”", text).encode(),
+    "cut at 72": lambda text: re.sub(".{72}", r"\g<0>\n", text).encode(),
+    "wrapped": lambda text: re.sub(".+", lambda line: textwrap.fill(line[0], 72), text).encode(),
 }
 
 
@@ -67,7 +79,7 @@ def test_a_recovery_file_keeps_its_meaning(tmp_path, url):
     file = tmp_path / "recovery"
     make_recovery_file(Host.of(tmp_path), file, url)
     assert archive_named_in(file) == url
-    forms = EDITORS | COMMENTS | JOINED
+    forms = EDITORS | COMMENTS | JOINED | PASTED
     assert_same_meaning(file, lambda f: (archive_named_in(f), Identities(f).recipients), forms)
 
 
@@ -114,3 +126,71 @@ def test_a_shell_loses_no_variable(host, init):
         file.write_bytes(EDITORS["UTF-16"](file.read_text("utf-8-sig")))
     assert init().exit_code == 0
     assert in_a_shell(host) == f"north {units.RETENTION}\n"
+
+
+def test_a_wrapped_url_or_a_damaged_key_is_refused_with_its_line(tmp_path):
+    file = tmp_path / "recovery"
+    make_recovery_file(Host.of(tmp_path), file, "s3://bucket/prod")
+    text = file.read_text()
+    for damaged in (text.replace("/prod", "/pr\nod"), text[:-3], text.replace("AGE-", "")):
+        file.write_text(damaged)
+        with pytest.raises(InvalidArgument, match=f"line 3 of {file}") as refusal:
+            archive_named_in(file)
+        assert "--identity" not in str(refusal.value)
+        assert text[-30:-10] not in str(refusal.value)
+
+
+@pytest.mark.parametrize(
+    ("line", "value", "is_doubtful"),
+    [
+        ("{}=a#b", "a#b", False),
+        ('{}="a #\rb"', "a #\rb", False),
+        ("{}=a\r# comment", "a", False),
+        ("# {}=a # old", None, False),
+        ("{}=a #b", "a #b", True),
+        ("{}='a' # b", "a", True),
+        ("export {}=a", None, True),
+        ("{} = a", None, True),
+    ],
+)
+def test_a_doubtful_variable_keeps_its_meaning_and_is_reported(tmp_path, line, value, is_doubtful):
+    name, warnings = "ZETCD_STANDBY_PASSWORD", []
+    (tmp_path / "standby.env").write_text(line.format(name))
+    assert variables.read(tmp_path, warnings.append).get("password") == value
+    assert [name in each for each in warnings] == [True] * is_doubtful
+
+
+def test_a_comment_after_an_archives_credential_is_reported(host, capsys):
+    (host.directory / "archive.env").write_text("AWS_PROFILE='a' # new\n")
+    archiving.with_edits(host, read_secret(host.secret_file))
+    assert "AWS_PROFILE" in capsys.readouterr().out
+
+
+def test_a_huge_file_is_refused(tmp_path):
+    file = tmp_path / "standby.env"
+    with file.open("wb") as opened:
+        opened.truncate(2**24 + 1)
+    with pytest.raises(ConfigError, match=str(2**24)):
+        load_config(file)
+    with pytest.raises(OSError, match=str(2**24)):
+        variables.read(tmp_path)
+
+
+@pytest.mark.parametrize(
+    ("text", "cause"),
+    [
+        ("name = " + "[" * 5000, "nested"),
+        ("name" + ".a" * 100 + " = 1", "nested"),
+        ("name = " + "9" * 5000, "digits"),
+    ],
+    ids=["arrays", "tables", "number"],
+)
+def test_toml_beyond_the_limits_of_its_parser_is_refused(tmp_path, text, cause):
+    (tmp_path / "config.toml").write_text(text)
+    with pytest.raises(ConfigError, match=cause):
+        load_config(tmp_path / "config.toml")
+
+
+def test_deeply_nested_yaml_is_refused():
+    with pytest.raises(ValueError, match="nested"):
+        load_yaml("- " * 5000)

@@ -18,6 +18,11 @@ from zetcd.core.archive.segment import Cipher
 from zetcd.errors import ArchiveMismatch, InvalidArgument
 
 _COMMENT = "#"
+_QUOTES = "\"'`\u2018\u2019\u201c\u201d"
+_KEY_LENGTH = 74
+_KEY_FORM = f"AGE-SECRET-KEY-1…, {_KEY_LENGTH} characters"
+#: A title ends at the archive's URL, or at anything that resembles a secret key.
+_AFTER_TITLE = re.compile(r"#\sarchive:|(?i:AGE-SECRET)|[0-9A-Z]{40}")
 _FILE_BYTES_MAX = 4 * 1024 * 1024
 #: The start of a secret key (which may be commented out), of the archive's URL, or of a comment that follows a key.
 _LINE_START = re.compile(r"(?:#\s*)?AGE-SECRET-KEY-1|#\sarchive:|(?<=1[0-9A-Z]{58})(?=\s*#)")
@@ -45,14 +50,26 @@ def encryptor_for(recipients: Sequence[str]) -> Cipher:
 
 
 def identity_lines(file: Path) -> list[str]:
-    """Return the lines of an identity file, even if a password manager has joined them.
+    """Return an identity file's lines, even if a password manager or a mail has joined, quoted or wrapped them.
 
     A pipe can be read only once, so its contents are remembered.
     """
     text = (_read if file.is_file() else _read_once)(file)
-    if "\n" in text.strip():
-        return text.splitlines()
-    return [each.strip() for each in _LINE_START.sub(r"\n\g<0>", text).splitlines()]
+    lines = text.splitlines()
+    if "\n" not in text.strip():
+        lines = [each.strip() for each in _LINE_START.sub(r"\n\g<0>", text).strip().splitlines()]
+    lines = list(map(_unquoted, lines))
+    # Only keys are unwrapped, because their checksum exposes a wrong guess. Lines keep their numbers.
+    for place in range(1, len(lines)):
+        joined = lines[place - 1].strip() + lines[place].strip()
+        if joined.startswith("AGE-") and len(joined) <= _KEY_LENGTH and lines[place].strip():
+            lines[place - 1 : place + 1] = "", joined
+    return lines
+
+
+def _unquoted(line: str) -> str:
+    """Remove the quotes around a line, unless it is a comment, which may name an archive that ends with one."""
+    return line if line.lstrip().startswith(_COMMENT) else line.strip().strip(_QUOTES)
 
 
 def _read(file: Path) -> str:
@@ -70,25 +87,28 @@ class Identities:
         """Read the keys from the file.
 
         Raises:
-            InvalidArgument: the file contains no keys, or contains a line that is not a valid key.
+            InvalidArgument: the file contains no keys, or a line below its title is not a valid key.
             OSError: the file cannot be read.
         """
         self._file = file
-        lines = (each.strip() for each in identity_lines(file))
-        try:
-            self._keys = [
-                pyrage.x25519.Identity.from_str(each)
-                for each in lines
-                if each and not each.startswith(_COMMENT)
-            ]
-        except pyrage.IdentityError:
-            self._keys = []
+        self._keys = []
+        is_title = True
+        # Keep the file's contents out of the error messages, because they may include a secret.
+        for number, line in enumerate(map(str.strip, identity_lines(file)), 1):
+            is_title = is_title and not _AFTER_TITLE.search(line)
+            if is_title or not line or line.startswith(_COMMENT):
+                continue
+            try:
+                self._keys.append(pyrage.x25519.Identity.from_str(line))
+            except pyrage.IdentityError:
+                raise InvalidArgument(
+                    f"line {number} of {file} is neither a comment (#) nor an intact key ({_KEY_FORM}). If it "
+                    "continues the line above it, join the two"
+                ) from None
         if not self._keys:
-            # Keep the file's contents out of the error message, because they may include a secret.
-            limit = (
-                "the archive's recovery file or key file, which contains AGE-SECRET-KEY-1… lines"
+            raise InvalidArgument(
+                f"{file} is not an archive's recovery file or key file: it has no key ({_KEY_FORM})"
             )
-            raise InvalidArgument(field="--identity", value=str(file), limit=limit)
 
     @property
     def recipients(self) -> tuple[str, ...]:

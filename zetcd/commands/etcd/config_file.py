@@ -242,6 +242,8 @@ def load_yaml(text: str) -> tuple[object, bool]:
         mark = error.problem_mark
         where = f"line {mark.line + 1}: " if mark else ""
         raise ValueError(f"{where}{error.problem}") from error
+    except RecursionError:
+        raise ValueError("maps or lists are nested too deeply") from None
     except yaml.YAMLError as error:
         raise ValueError(" ".join(str(error).split())) from error
     return documents[0] if documents else None, len(documents) > 1

@@ -2,7 +2,6 @@
 
 from __future__ import annotations
 
-import tomllib
 from collections.abc import Mapping
 from dataclasses import dataclass
 from typing import Final
@@ -23,6 +22,7 @@ from zetcd.commands.etcd.flags import (
 from zetcd.commands.etcd.settings import LauncherError, Settings
 from zetcd.commands.etcd.values import Value, default_of, parse_bool
 from zetcd.config import format_duration
+from zetcd.config.loading import parse_toml
 from zetcd.config.tree import rule_of
 
 #: Flags for which 0 or a negative value selects the default.
@@ -142,8 +142,8 @@ def _assign(table: Table, assignment: str) -> None:
             f"{assignment!r}"
         )
     try:
-        value = tomllib.loads(f"value = {text}")["value"]
-    except tomllib.TOMLDecodeError:
+        value = parse_toml(f"value = {text}")["value"]
+    except ValueError:
         value = text
     _at(table, key, value if isinstance(value, (int, float, str)) else text)
 

@@ -9,7 +9,7 @@ from typing import TYPE_CHECKING, Any, Final
 
 import click
 
-from zetcd.commands.backup.options import FILE, exit_on_error
+from zetcd.commands.backup.options import FILE, exit_on_error, print_note
 from zetcd.errors import InvalidArgument
 
 if TYPE_CHECKING:
@@ -70,7 +70,7 @@ def with_source(command: Callable[..., None]) -> Callable[..., None]:
 
         credentials = {name: given.pop(name) for name, _, _ in _CREDENTIALS}
         with exit_on_error():
-            stored = variables.read(config_file.parent) if urls is None else {}
+            stored = variables.read(config_file.parent, print_note) if urls is None else {}
             if not (urls := stored.get("from", urls)):
                 raise click.UsageError("Missing option '--from'.")
             source = source_of(endpoints_of(urls), merge_credentials(credentials, stored))

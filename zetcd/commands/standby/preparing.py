@@ -7,6 +7,7 @@ from pathlib import Path
 
 import click
 
+from zetcd.commands.backup.options import print_note
 from zetcd.commands.setup import DIR_OPTION, on_host
 from zetcd.commands.standby.options import (
     endpoints_of,
@@ -79,6 +80,6 @@ def prepare_command(
             prepare_replicator(host, endpoints_of(urls))
             return
         of_etcdctl = {name: os.environ.get(f"ETCDCTL_{name.upper()}", "") for name in given}
-        values = merge_credentials(given, variables.read(host.directory), of_etcdctl)
+        values = merge_credentials(given, variables.read(host.directory, print_note), of_etcdctl)
         order = PrepareOptions(source_of((), values), pid or 0, port_offset or 0, restart)
         Preparation(host, order, find_etcd).run()
