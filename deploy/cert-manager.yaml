@@ -1,6 +1,6 @@
 # Creates the Secrets that `tls.mode: Provided` requires, for a cluster named `main` in the `prod` namespace. See
 # docs/platforms.md. Peers and clients use separate CAs, because anyone with a certificate from the peer CA is
-# trusted as a member.
+# trusted as a member. `rotationPolicy: Always` keeps a stolen key from fitting the next certificate.
 apiVersion: cert-manager.io/v1
 kind: Issuer
 metadata: {name: main-self-signed, namespace: prod}
@@ -49,7 +49,7 @@ spec:
   commonName: main-peer
   dnsNames: ["*.main-members.prod.svc"]
   usages: [digital signature, server auth, client auth]
-  privateKey: {algorithm: ECDSA}
+  privateKey: {algorithm: ECDSA, rotationPolicy: Always}
 ---
 apiVersion: cert-manager.io/v1
 kind: Certificate
@@ -60,7 +60,7 @@ spec:
   commonName: main-server
   dnsNames: ["*.main-members.prod.svc", main.prod.svc, main.prod.svc.cluster.local]
   usages: [digital signature, server auth]
-  privateKey: {algorithm: ECDSA}
+  privateKey: {algorithm: ECDSA, rotationPolicy: Always}
 ---
 apiVersion: cert-manager.io/v1
 kind: Certificate
@@ -70,4 +70,4 @@ spec:
   issuerRef: {name: main-client-authority}
   commonName: root
   usages: [digital signature, client auth]
-  privateKey: {algorithm: ECDSA}
+  privateKey: {algorithm: ECDSA, rotationPolicy: Always}

@@ -73,9 +73,18 @@ def test_secrets_of_an_earlier_rendering_are_kept_from_pruning_and_renewed_on_re
     second = secrets(apiserver.objects)
     assert_issued(second)
     assert [name for name in first if first[name] != second[name]] == ["main-server"]
+    assert first["main-server"]["tls.key"] != second["main-server"]["tls.key"]
     for name in first:
         annotations = apiserver.objects["Secret", name]["metadata"]["annotations"]
         assert "Prune=false" in annotations["argocd.argoproj.io/sync-options"].split(",")
+
+
+def test_a_renewal_by_helm_replaces_every_key_but_those_of_the_authorities(apiserver):
+    install(apiserver, render())
+    first = secrets(apiserver.objects)
+    second = secrets(objects_of(template(apiserver, tls={"generation": 2})))
+    kept = {name for name in first if first[name]["tls.key"] == second[name]["tls.key"]}
+    assert kept == {"main-peer-authority", "main-client-authority"}
 
 
 @pytest.mark.parametrize(("lost", "ready"), [("main-peer-authority", 0), ("main-", 3)])

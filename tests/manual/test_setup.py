@@ -115,7 +115,12 @@ def test_a_lost_machine_is_replaced(site):
 
 def test_keys_are_rotated_while_an_application_writes(site):
     first = site["node1"]
-    writer = f"until [ -e stop ]; do {SHOP} put /shop/n $((++n)) >/dev/null; done; echo $n"
+    # The application deploys a copy of its files, but not one that was made while grant replaced the key.
+    key, certified = "pkey -pubout -in next/client.key", "x509 -pubkey -noout -in next/client.crt"
+    deploy = "mkdir -p next live; cp shop/{ca.crt,client.crt,client.key} next/ 2>/dev/null || true"
+    deploy += f'; if [ "$(openssl {key})" = "$(openssl {certified})" ]; then cp next/* live/; fi'
+    put = f"{SHOP.replace('shop/', 'live/')} put /shop/n $((++n)) >/dev/null"
+    writer = f"until [ -e stop ]; do {deploy}; {put}; done; echo $n"
     with ThreadPoolExecutor() as pool:
         writes = pool.submit(first.type, f"n=0; {writer}", 1000)
         try:
@@ -128,6 +133,7 @@ def test_keys_are_rotated_while_an_application_writes(site):
     site.assert_healthy()
     old = "zetcdctl --endpoints https://node2:2379 --cacert /etc/zetcd/ca.crt"
     assert first.type(f"{old} --cert old/root.crt --key old/root.key get greeting")[0] != 0
+    assert first.type(f"{old} --cert /etc/zetcd/root.crt --key old/root.key get greeting")[0] != 0
     site["node3"].run("grep secret-two /etc/zetcd/archive.env")
 
 

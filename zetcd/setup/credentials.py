@@ -1,6 +1,7 @@
 """Derives a machine's certificates and key files from the cluster's secret.
 
-Renewing a certificate reuses its private key, so only one file is replaced and the certificate and key always match.
+A renewal keeps the private key, but a new CA always means a new key: certificates are public, so whoever stole the old
+key could use it with the new certificate.
 Certificates issued by the administrator's own CA are never modified.
 """
 
@@ -9,14 +10,16 @@ from __future__ import annotations
 import re
 import socket
 from collections.abc import Iterable
+from contextlib import suppress
 from pathlib import Path
 from typing import Final
 from urllib.parse import urlsplit
 
 from cryptography import x509
+from cryptography.exceptions import InvalidSignature
 
 from zetcd.common.keys import authority
-from zetcd.common.keys.authority import Subject, certificate_pem, common_name_of
+from zetcd.common.keys.authority import CertificatePair, Subject, certificate_pem, common_name_of
 from zetcd.common.keys.encryption import KEY_FILE_VARIABLE
 from zetcd.common.saved_text import plain_text
 from zetcd.config import Config
@@ -36,13 +39,14 @@ def write_credentials(host: Host, secret: ClusterSecret, config: Config, now: fl
     directory, trusted = host.directory, secret.generations
     token_keys = (authority.load_key(each.token_key.encode()) for each in trusted)
     files = {
-        "ca.crt": _trust(directory / "ca.crt", secret, (e.clients for e in trusted)),
         "peer-ca.crt": _trust(directory / "peer-ca.crt", secret, (e.members for e in trusted)),
-        "token.pub": b"".join(map(authority.public_key_pem, token_keys)).decode(),
         "token.key": secret.active_generation.token_key,
+        "token.pub": b"".join(map(authority.public_key_pem, token_keys)).decode(),
         "members.pub": "".join(each.native_public for each in trusted),
         "members.key": secret.active_generation.native_secret,
         "disk.keys": _disk_keys(directory / "disk.keys", secret),
+        # This file comes last, because other machines conclude from it that this one trusts all of the new keys.
+        "ca.crt": _trust(directory / "ca.crt", secret, (e.clients for e in trusted)),
     }
     for name, content in files.items():
         host.write(directory / name, content, FileMode.MEMBER)
@@ -68,10 +72,11 @@ def renew_certificates(host: Host, secret: ClusterSecret, config: Config, now: f
         present = next(iter(_certificates(path)), None)
         if present is not None and not _is_issued_by_cluster(present, secret):
             continue
-        key = private_key(host, path.with_suffix(".key"), readers)
+        key = key_to_certify(path, issuer.pair())
         fresh = authority.issue(issuer.pair(), subject, key, now, now + _VALID_SECONDS).certificate
         if present is None or _is_outdated(present, fresh, now):
-            host.write(path, certificate_pem(fresh).decode(), readers)
+            present = fresh
+        host.write_pair(path, certificate_pem(present), authority.key_pem(key), readers)
     write_profile(host, secret, config)
 
 
@@ -85,15 +90,36 @@ def write_profile(host: Host, secret: ClusterSecret, config: Config) -> None:
     host.write(host.directory / "root.env", environment_text(profile), FileMode.ADMINISTRATOR)
 
 
+def key_to_certify(path: Path, issuer: CertificatePair) -> authority.PrivateKey:
+    """Return the key of the certificate at ``path`` if ``issuer`` has already certified it, or else a new key."""
+    key_file = path.with_suffix(".key")
+    if key_file.exists():
+        key = _read_key(key_file)
+        # An interrupted `Host.write_pair` leaves the certificate in the key file.
+        for each in _certificates(path) + _certificates(key_file):
+            with suppress(ValueError, InvalidSignature):
+                each.verify_directly_issued_by(issuer.certificate)
+                if each.public_key() == key.public_key():
+                    return key
+    return authority.new_key()
+
+
+def _read_key(path: Path) -> authority.PrivateKey:
+    try:
+        return authority.load_key(path.read_bytes())
+    except ValueError:
+        raise SetupError(
+            f"{path} does not contain a valid private key; move the file aside so that a new key can be generated"
+        ) from None
+
+
 def private_key(host: Host, path: Path, readers: FileMode) -> authority.PrivateKey:
-    """Load a private key from a file, or generate and save one if the file does not exist."""
+    """Load a private key from a file, or generate and save one if the file does not exist.
+
+    This function remains for programs that import it. Use `key_to_certify` to issue a certificate.
+    """
     if path.exists():
-        try:
-            return authority.load_key(path.read_bytes())
-        except ValueError:
-            raise SetupError(
-                f"{path} does not contain a valid private key; move the file aside so that a new key can be generated"
-            ) from None
+        return _read_key(path)
     key = authority.new_key()
     host.write(path, authority.key_pem(key).decode(), readers)
     return key

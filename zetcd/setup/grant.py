@@ -26,7 +26,7 @@ from zetcd.errors import ExitCode
 from zetcd.messages.auth import Permission, PermissionType
 from zetcd.messages.cluster import Member
 from zetcd.setup import admin
-from zetcd.setup.credentials import client_variables, environment_text, private_key
+from zetcd.setup.credentials import client_variables, environment_text, key_to_certify
 from zetcd.setup.host import FileMode, Host
 from zetcd.setup.member_config import check_name, native_url
 from zetcd.setup.report import SetupError, print_line
@@ -130,17 +130,15 @@ def _write_files(
     """Write the credential files and return the certificate's expiry time."""
     issuer, now = secret.newest.clients.pair(), time.time()
     expires = min(now + order.days * DAY_SECONDS, authority.expiry(issuer.certificate))
-
-    def certificate(stem: str, user: str) -> str:
-        key = private_key(output, output.directory / f"{stem}.key", FileMode.ADMINISTRATOR)
+    for name, user in (("client.crt", order.name), ("anonymous.crt", "")):
+        path = output.directory / name
+        key = key_to_certify(path, issuer)
         issued = authority.issue(issuer, authority.Subject(user), key, now, expires)
-        return authority.certificate_pem(issued.certificate).decode()
-
+        certificate = authority.certificate_pem(issued.certificate)
+        output.write_pair(path, certificate, authority.key_pem(key), FileMode.EVERYBODY)
     variables = client_variables(admin.client_urls(members), Path(), "client")
     for name, content in {
         "ca.crt": admin.client_authorities(secret.generations),
-        "client.crt": certificate("client", order.name),
-        "anonymous.crt": certificate("anonymous", ""),
         "members.pub": "".join(each.native_public for each in secret.generations),
         "client.env": environment_text(variables),
     }.items():

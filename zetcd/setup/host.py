@@ -29,6 +29,7 @@ _UNITS: Final = Path("/etc/systemd/system")
 #: The timeout for system commands. It is long enough for a member to replay a large log at startup.
 _COMMAND_SECONDS: Final = 900
 _PROGRESS_SECONDS: Final = 15
+_ACL: Final = "system.posix_acl_access"
 
 
 class FileMode(IntEnum):
@@ -134,8 +135,35 @@ class Host:
             f"write {path}"
         ):
             return False
-        partial = path.with_name(f".{path.name}.partial")
-        partial.unlink(missing_ok=True)
+        self._replace(path, data, readers)
+        return True
+
+    def write_pair(self, path: Path, certificate: bytes, key: bytes, readers: FileMode) -> None:
+        """Write a certificate to ``path``, and its private key to the ``.key`` file beside it.
+
+        One rename replaces both: meanwhile, the key file also holds the certificate, and ``path`` is a link to it.
+        A public certificate is not linked, because it would lose its permissions.
+        """
+        key_file, is_public = path.with_suffix(".key"), readers is FileMode.EVERYBODY
+        # An application's existing key keeps its permissions, as the certificate does.
+        keeps_access = key_file.exists() and not self.is_system
+        owners = FileMode.ADMINISTRATOR if is_public and not keeps_access else readers
+        old = key_file.read_bytes() if key_file.exists() else b""
+        is_changed = old != key and self.announce_change(f"write {key_file}")
+        if is_changed and key not in old:
+            if old and path.exists() and not is_public and not path.is_symlink():
+                if (present := path.read_bytes()) not in old:
+                    self._replace(key_file, old + b"\n" + present, owners)
+                link = _partial_for(path)
+                link.symlink_to(key_file.name)
+                _rename(link, path)
+            self._replace(key_file, key + certificate, owners)
+        self.write(path, certificate, readers)
+        if is_changed:
+            self._replace(key_file, key, owners)
+
+    def _replace(self, path: Path, data: bytes, readers: FileMode) -> None:
+        partial = _partial_for(path)
         with os.fdopen(os.open(partial, os.O_WRONLY | os.O_CREAT | os.O_EXCL, 0o600), "wb") as file:
             if self.is_system:
                 if readers is FileMode.MEMBER:
@@ -146,9 +174,7 @@ class Host:
             file.write(data)
             file.flush()
             os.fsync(file.fileno())
-        partial.replace(path)
-        OSFileSystem().sync_directory(str(path.parent))
-        return True
+        _rename(partial, path)
 
     def create(self, path: Path, content: str, readers: FileMode) -> None:
         """Create a file that the administrator may edit later. An existing file is never overwritten."""
@@ -272,18 +298,37 @@ class Host:
         raise SetupError(f"{shown} timed out after {_COMMAND_SECONDS} s; check journalctl -e")
 
 
+def _partial_for(path: Path) -> Path:
+    partial = path.with_name(f".{path.name}.partial")
+    partial.unlink(missing_ok=True)
+    return partial
+
+
+def _rename(partial: Path, path: Path) -> None:
+    partial.replace(path)
+    OSFileSystem().sync_directory(str(path.parent))
+
+
 def _keep_access(path: Path, replacement: int, readers: FileMode) -> None:
     """Give a file's replacement the same owner and, unless it is a secret, the same permissions.
 
-    A new key gets the owner of its certificate. A symbolic link passes on nothing.
+    A new key gets the owner of its certificate. A key that only its group shares stays readable for that group.
+    A symbolic link passes on nothing, except for the one that `Host.write_pair` makes.
     """
+    is_key = path.suffix == ".key" and path.exists()
+    if path.is_symlink() and str(path.readlink()) == f"{path.stem}.key":
+        path = path.with_suffix(".key")
     with suppress(FileNotFoundError, PermissionError):
         found = (path if path.exists() else path.with_suffix(".crt")).lstat()
         if stat.S_ISREG(found.st_mode):
             os.fchown(replacement, found.st_uid, found.st_gid)
+            private = 0o640 if is_key and found.st_mode & 0o077 == stat.S_IRGRP else 0o600
             os.fchmod(
-                replacement, found.st_mode & 0o666 if readers is FileMode.EVERYBODY else 0o600
+                replacement, found.st_mode & 0o666 if readers is FileMode.EVERYBODY else private
             )
+            if sys.platform == "linux" and readers is FileMode.EVERYBODY:
+                with suppress(OSError):
+                    os.setxattr(replacement, _ACL, os.getxattr(path, _ACL, follow_symlinks=False))
 
 
 def _output(*command: str) -> str:

@@ -9,14 +9,16 @@ from __future__ import annotations
 
 import shlex
 import time
-from collections.abc import Sequence
+from collections.abc import Iterable, Sequence
 from pathlib import Path
 from typing import Final
 
+from msgspec import UNSET
 from msgspec.structs import replace
 
 from zetcd.backup import catalog
 from zetcd.client import Client
+from zetcd.common.version import minor_of
 from zetcd.config import Config, load_config
 from zetcd.errors import ExitCode
 from zetcd.messages.cluster import Member
@@ -40,12 +42,20 @@ _NEXT: Final = {
     Stage.BEGIN: (
         "Copy this join.secret to each member that has not started the rotation, and on that member run: "
         "zetcd rotate begin join.secret\n"
-        "Next, rerun zetcd grant for each application and deploy the new files.\n"
+        "Next, rerun zetcd grant for each application and deploy all of its files, including the keys.\n"
         "Then run this on each member, one at a time: zetcd rotate switch"
     ),
     Stage.SWITCH: "Once all members have switched, run this on each member, one at a time: zetcd rotate finish",
-    Stage.FINISH: "The old keys will stop working once all members have completed this step.",
+    Stage.FINISH: (
+        "The old keys will stop working once all members have completed this step.\n"
+        "Passwords and the recovery file remain valid."
+    ),
 }
+_ROTATE_AGAIN: Final = (
+    "Warning: the old private keys may still work. Release 0.8.0 or earlier took part in this rotation, and those "
+    "releases issue the new certificates for the old keys.\n"
+    "Complete this step on all members, upgrade them all, and then rotate again: zetcd rotate begin"
+)
 
 
 def renew(host: Host) -> None:
@@ -128,6 +138,7 @@ def rotate(host: Host, stage: Stage, secret_file: Path | None) -> None:
     with admin.connect_as_root(secret) as client:
         members = client.member_list().members
         _require_others_healthy(client, config)
+        wanted = among_releases(wanted, (each.version for each in client.health().members))
     if stage is Stage.SWITCH:
         require_new_ca_trusted(wanted, members)
     elif stage is Stage.FINISH:
@@ -146,7 +157,8 @@ def rotate(host: Host, stage: Stage, secret_file: Path | None) -> None:
         host.run("systemctl", "restart", "zetcd", "zetcd-archive")
     else:
         print_line("Restart the member and the archiver now.")
-    print_line(_NEXT[stage])
+    is_in_vain = stage is Stage.FINISH and wanted.has_new_keys is not True
+    print_line(_ROTATE_AGAIN if is_in_vain else _NEXT[stage])
 
 
 def at_stage(secret: ClusterSecret, stage: Stage, now: float) -> ClusterSecret:
@@ -158,6 +170,12 @@ def at_stage(secret: ClusterSecret, stage: Stage, now: float) -> ClusterSecret:
     return result
 
 
+def among_releases(secret: ClusterSecret, versions: Iterable[str]) -> ClusterSecret:
+    """Return the secret without its promise of new keys if a member runs a release that keeps the old ones."""
+    keeps_keys = any(each < (0, 9) for each in map(minor_of, versions) if each)
+    return replace(secret, has_new_keys=UNSET) if keeps_keys else secret
+
+
 def _adopt_secret(secret: ClusterSecret, file: Path) -> ClusterSecret:
     given = read_secret(file)
     # A primary and its standby have different cluster ids, but share their label and keys.
@@ -166,6 +184,8 @@ def _adopt_secret(secret: ClusterSecret, file: Path) -> ClusterSecret:
     if given.stage is not Stage.BEGIN or given.active_generation != secret.active_generation:
         text = f"{file} contains no new keys for this machine; copy the file from the member that started the rotation"
         raise SetupError(text, ExitCode.CONFIG)
+    if given.newest != secret.newest:
+        secret = replace(secret, has_new_keys=given.has_new_keys)
     return replace(
         secret, generations=given.generations, stage=given.stage, disk_keys=given.disk_keys
     )

@@ -111,6 +111,9 @@ class ClusterSecret(_Confidential, frozen=True, kw_only=True):
     #: All disk keys that the cluster has ever used, newest first. Old keys are retained so that old backups can be
     #: decrypted.
     disk_keys: Annotated[tuple[str, ...], msgspec.Meta(min_length=1)]
+    #: Set if the newest CAs are known to have certified only new keys. Releases up to 0.8.0 certified the old keys
+    #: again. They drop this field whenever they save the secret.
+    has_new_keys: bool | msgspec.UnsetType = msgspec.UNSET
 
     @property
     def newest(self) -> Generation:
@@ -149,7 +152,9 @@ def next_stage_secret(secret: ClusterSecret, now: float) -> ClusterSecret:
         return replace(secret, stage=Stage.FINISH, generations=(secret.newest,))
     both = (_new_generation(secret.label, secret.newest.number + 1, now), secret.newest)
     disk_keys = (_new_disk_key(), *secret.disk_keys)
-    return replace(secret, stage=Stage.BEGIN, generations=both, disk_keys=disk_keys)
+    return replace(
+        secret, stage=Stage.BEGIN, generations=both, disk_keys=disk_keys, has_new_keys=True
+    )
 
 
 def _new_generation(label: str, number: int, now: float) -> Generation:
