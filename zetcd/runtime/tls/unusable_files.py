@@ -5,6 +5,8 @@ This is necessary because OpenSSL's error messages do not include the file name.
 
 from __future__ import annotations
 
+import logging
+import re
 from collections.abc import Callable, Iterator
 from contextlib import contextmanager
 from pathlib import Path
@@ -24,6 +26,12 @@ _WEAKNESSES: Final = {
 }
 _REISSUE: Final = (
     "reissue the certificate using SHA-256 and either an EC key or an RSA key of at least 2048 bits"
+)
+#: Matches a PEM list, even if it is cut off, or the tag and length that begin a DER list and never occur in text.
+_LIST: Final = re.compile(
+    rb"-----BEGIN X509 CRL.*?(?:-----END X509 CRL-----|(?=-----BEGIN|0[\x81-\x84])|\Z)"
+    rb"|0(\x81.|\x82..|\x83...|\x84....)",
+    re.DOTALL,
 )
 
 
@@ -75,20 +83,39 @@ def file_errors(security: TransportSecurity, *attributes: str) -> Iterator[None]
 
 
 def revoked_serials(path: str) -> frozenset[int]:
-    """Return the serial numbers in a PEM or DER revocation list, or an empty set if no path is given.
+    """Return the serial numbers on all revocation lists in a PEM or DER file, or none if no path is given.
 
     Raises:
-        OSError, ValueError: the file is unreadable, or is not a revocation list.
+        OSError, ValueError: the file is unreadable, or its first revocation list is missing or damaged.
     """
     if not path:
         return frozenset()
+    content = Path(path).read_bytes()
+    serials, position, is_damaged = _first_list(content), 0, False
+    while found := _LIST.search(content, position):
+        position = found.end()
+        end = position + (int.from_bytes(found[1][1:]) if found[1] else 0)
+        try:
+            serials |= _first_list(content[found.start() : end])
+            position = end
+        except ValueError:
+            is_damaged = True
+    if is_damaged:
+        # Releases up to 0.8.0 start with such a file, so an error would stop a member after an upgrade.
+        logging.getLogger(__name__).warning(
+            "client-crl-file %s contains a damaged revocation list, which revokes nothing; replace the file",
+            path,
+        )
+    return frozenset(serials)
+
+
+def _first_list(content: bytes) -> set[int]:
     from cryptography import x509  # noqa: PLC0415 - only members with certificates load it
 
-    content = Path(path).read_bytes()
     is_pem = content.lstrip().startswith(b"-----")
     read = x509.load_pem_x509_crl if is_pem else x509.load_der_x509_crl
     try:
-        return frozenset(each.serial_number for each in read(content))
+        return {each.serial_number for each in read(content)}
     except x509.InvalidVersion as error:
         raise ValueError(str(error)) from error
 

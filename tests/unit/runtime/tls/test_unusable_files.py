@@ -89,3 +89,28 @@ def test_revoked_certificates(tmp_path: Path, is_der: bool) -> None:
     path.write_bytes(b"-----BEGIN nothing")
     with pytest.raises(ValueError):
         revoked_serials(str(path))
+
+
+def test_every_revocation_list_counts_and_none_is_skipped(
+    tmp_path: Path, caplog: pytest.LogCaptureFixture
+) -> None:
+    path, one, other = tmp_path / "list", Authority(tmp_path / "one"), Authority(tmp_path / "other")
+    first, second = one.revoke(path, 1).read_bytes(), other.revoke(path, 2).read_bytes()
+    third, der = one.revoke(path, 3).read_bytes(), one.revoke(path, 4, is_der=True).read_bytes()
+    path.write_bytes(one.file.read_bytes() + first + b"# comment\n" + second + third)
+    assert revoked_serials(str(path)) == {1, 2, 3}
+    for content, serials, is_damaged in (
+        (first + der + third, {1, 3, 4}, False),
+        (der, {4}, False),
+        (first + second[:100], {1}, True),
+        (first + second[:100] + der, {1, 4}, True),
+        (first + der[:100] + third, {1, 3}, True),
+    ):
+        caplog.clear()
+        path.write_bytes(content)
+        assert revoked_serials(str(path)) == serials
+        assert (f"{path} contains a damaged" in caplog.text) == is_damaged
+    for content in (first + second[:100] + third, der + first, der + der):
+        path.write_bytes(content)
+        with pytest.raises(ValueError):
+            revoked_serials(str(path))
