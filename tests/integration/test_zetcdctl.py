@@ -288,6 +288,16 @@ def test_an_endpoint_that_is_down(ctl: Control, cluster: Cluster) -> None:
     assert ctl("--endpoints", f"127.0.0.1:1,{endpoints}", "put", "k", "v") == "OK\n"
 
 
+def test_adding_a_voter_recommends_a_learner(capsys):
+    with testing.Cluster() as alone:
+        for flags, port in zip((["--learner"], []), free_ports(2), strict=True):
+            add = ["member", "add", f"m{port}", f"--peer-urls=tcp://127.0.0.1:{port}", *flags]
+            assert run([f"--endpoints={alone.endpoints}", *add]) == 0
+            out, err = capsys.readouterr()
+            assert "Note" not in out
+            assert ("--learner" in err) == (not flags)
+
+
 def test_member_list(ctl: Control, cluster: Cluster) -> None:
     """The listed ids, names and addresses match the configuration."""
     rows = [line.split(", ") for line in ctl("member", "list").splitlines()]

@@ -43,10 +43,10 @@ class Control:
     def json(self, *arguments: str) -> object:
         return json.loads(self(*arguments, "-w", "json"))
 
-    def started(self, *arguments: str) -> Running:
+    def started(self, *arguments: str, under: tuple[str, ...] = ()) -> Running:
         return Running(
             subprocess.Popen(
-                [*_COMMAND, *arguments],
+                [*under, *_COMMAND, *arguments],
                 env=self.environment,
                 stdin=subprocess.DEVNULL,
                 stdout=subprocess.PIPE,
@@ -62,6 +62,7 @@ class Running:
     def __init__(self, process: subprocess.Popen[str]) -> None:
         assert process.stdout is not None
         self._process = process
+        self.pid = process.pid
         self._lines: queue.Queue[str] = queue.Queue()
         self._reader = threading.Thread(target=self._read, args=(process.stdout,), daemon=True)
         self._reader.start()
@@ -78,6 +79,9 @@ class Running:
     def interrupt(self) -> int:
         """Send SIGINT, as Ctrl-C does, and return the exit code."""
         self._process.send_signal(signal.SIGINT)
+        return self.wait()
+
+    def wait(self) -> int:
         return self._process.wait(PATIENCE_SECONDS)
 
     def __enter__(self) -> Self:

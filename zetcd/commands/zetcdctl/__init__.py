@@ -13,7 +13,7 @@ How it works
     The endpoint scheme determines the protocol. Endpoints with ``tcp://`` or no scheme use the native protocol, and
     those with ``http://`` or ``https://`` use the etcd API. Commands work the same way with either protocol.
 
-    Differences from etcdctl are listed in docs/zetcdctl.md.
+    Differences from etcdctl are listed in docs/coding/zetcdctl.md.
 
 Worked example
     $ zetcdctl put name Ada

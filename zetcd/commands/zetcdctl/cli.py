@@ -32,6 +32,7 @@ from zetcd.commands.zetcdctl.member_profile import is_named_etcdctl, member_prof
 from zetcd.commands.zetcdctl.password import prompt
 from zetcd.commands.zetcdctl.printer import Origin, Printable, renderer_of
 from zetcd.commands.zetcdctl.probing import probed_scheme
+from zetcd.commands.zetcdctl.standard_input import read_input
 from zetcd.common.go_text import parse_duration, parse_int, quote, text_bytes
 from zetcd.common.units import seconds_in
 from zetcd.errors import NotConnected
@@ -389,7 +390,7 @@ def emit(output: bytes) -> None:
 
 def read_stdin() -> bytes:
     """Read stdin until EOF."""
-    return sys.stdin.buffer.read()
+    return b"".join(read_input(by_line=False))
 
 
 @contextmanager

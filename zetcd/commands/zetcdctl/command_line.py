@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import os
 import sys
+from contextlib import suppress
 from importlib import import_module
 from typing import Final
 
@@ -133,6 +134,8 @@ def _format_usage_error(error: click.ClickException) -> str:
 
 
 def _end(message: str, code: int) -> int:
-    sys.stdout.flush()
+    # The error may be that stdout cannot be written.
+    with suppress(OSError):
+        sys.stdout.flush()
     sys.stderr.write(f"Error: {message}\n")
     return code

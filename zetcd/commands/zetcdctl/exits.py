@@ -2,6 +2,8 @@
 
 from __future__ import annotations
 
+import os
+import sys
 from enum import IntEnum
 
 
@@ -25,6 +27,15 @@ class CtlError(Exception):
         """Initialize the error. The message is printed with the prefix ``Error: ``."""
         super().__init__(message)
         self.code = code
+
+
+def warn(message: str) -> None:
+    """Print a warning. It is not buffered, so a closed pipe affects neither the command nor its exit code."""
+    try:
+        if sys.stderr is not None:
+            os.write(2, os.fsencode(f"Warning: {message}\n"))
+    except OSError:
+        pass
 
 
 def bad_arguments(message: str) -> CtlError:

@@ -4,20 +4,20 @@ from __future__ import annotations
 
 import os
 import signal
-import subprocess
-from collections.abc import Iterator, Sequence
-from contextlib import contextmanager
-from types import FrameType
+from collections.abc import Callable, Iterator, Sequence
+from contextlib import ExitStack, contextmanager, suppress
 from typing import Final
 
 import click
 
-from zetcd.client import Election, LeaseSession, Lock
+from zetcd.client import Election, LeaseSession, Lock, Watch
 from zetcd.client.lock import observe
 from zetcd.commands.zetcdctl.cli import Cli, command, seconds, trailing_args
-from zetcd.commands.zetcdctl.exits import CtlError, bad_arguments
-from zetcd.common.go_text import text_bytes
-from zetcd.messages.kv import RangeResponse, ResponseHeader
+from zetcd.commands.zetcdctl.exits import CtlError, bad_arguments, warn
+from zetcd.commands.zetcdctl.job import Job
+from zetcd.common.go_text import quote, text_bytes
+from zetcd.errors import ZetcdError
+from zetcd.messages.kv import EventType, RangeResponse, ResponseHeader
 
 _ELECT_TTL_SECONDS: Final = 60
 _LOST: Final = "session expired"
@@ -27,14 +27,16 @@ class _Stopped(BaseException):
     """Raised on a termination signal. This is not an error, so error handlers do not catch it."""
 
 
+def _stop(_number: int, _frame: object) -> None:
+    raise _Stopped
+
+
 @contextmanager
-def _stoppable() -> Iterator[None]:
-    """Raise `_Stopped` if a termination signal is received inside the ``with`` block."""
-
-    def stop(_number: int, _frame: FrameType | None) -> None:
-        raise _Stopped
-
-    signals = (signal.SIGINT, signal.SIGTERM)
+def _stoppable(
+    stop: Callable[[int, object], None] = _stop,
+    signals: Sequence[int] = (signal.SIGINT, signal.SIGTERM),
+) -> Iterator[None]:
+    """Call ``stop`` if one of the signals is received inside the ``with`` block."""
     before = [signal.signal(each, stop) for each in signals]
     try:
         yield
@@ -57,24 +59,33 @@ def lock(cli: Cli, arguments: tuple[str, ...], *, ttl: int) -> int:
 
     If PROGRAM is given, it runs with the environment variables ETCD_LOCK_KEY (the lock key) and ETCD_LOCK_REV (the
     fencing token), and zetcdctl exits with the program's exit code.
+
+    A signal is passed on to the program, and the lock is held until the program and its child processes have ended. A
+    second signal, more than a second later, kills them.
     """
     cli.check()
     if not arguments:
         raise bad_arguments("lock takes a lock name argument and an optional command to execute")
     program = [*arguments[1:], *trailing_args()]
-    code = 0
-    with LeaseSession(cli.client, ttl) as session:
+    job = Job(program) if program else None
+    # The job's handlers outlast the session, so that a late signal cannot replace the job's exit code.
+    with ExitStack() as handlers, LeaseSession(cli.client, ttl) as session:
         held = Lock(session, text_bytes(arguments[0]))
         try:
             with _stoppable():
                 held.acquire()
-                code = _run(held, program) if program else _hold_lock(cli, session, held)
+                if job is None:
+                    return _hold_lock(cli, session, held)
+            handlers.enter_context(_stoppable(job.on_signal, job.signals))
+            variables = {b"ETCD_LOCK_KEY": held.key, b"ETCD_LOCK_REV": b"%d" % held.fencing_token}
+            return job.run({**os.environb, **variables}, _LossWarning(cli, session, held).check)
         except _Stopped:
-            code = 0
+            if job is not None:
+                raise job.not_started() from None
+            return 0
         finally:
             if not session.is_lost:
                 held.release()
-    return code
 
 
 def _hold_lock(cli: Cli, session: LeaseSession, held: Lock) -> int:
@@ -87,15 +98,28 @@ def _hold_lock(cli: Cli, session: LeaseSession, held: Lock) -> int:
     raise CtlError(_LOST)
 
 
-def _run(held: Lock, program: Sequence[str]) -> int:
-    variables = dict(os.environb)
-    variables[b"ETCD_LOCK_KEY"] = held.key
-    variables[b"ETCD_LOCK_REV"] = b"%d" % held.fencing_token
-    try:
-        code = subprocess.run(program, env=variables, check=False).returncode  # noqa: S603 - the user's own
-    except OSError as error:
-        raise CtlError(f"{program[0]}: {error.strerror}") from None
-    return code if code >= 0 else 128 - code
+class _LossWarning:
+    """Warns once if the lock is lost. It watches the key, because the next renewal may be a third of the TTL away."""
+
+    def __init__(self, cli: Cli, session: LeaseSession, held: Lock) -> None:
+        self._session, self._key = session, held.key
+        self._has_warned = False
+        self._watch: Watch | None = None
+        with suppress(ZetcdError):
+            self._watch = cli.client.watch(held.key)
+
+    def check(self) -> None:
+        if not self._has_warned and (self._session.is_lost or self._is_deleted()):
+            self._has_warned = True
+            warn(
+                f"the lock {quote(self._key)} was lost, so another holder may run. The program is not stopped."
+            )
+
+    def _is_deleted(self) -> bool:
+        with suppress(ZetcdError):
+            if self._watch is not None and (response := self._watch.next(0.001)):
+                return any(each.type == EventType.DELETE for each in response.events)
+        return False
 
 
 # --- elect ------------------------------------------------------------------------------------------

@@ -10,7 +10,8 @@ import termios
 from collections.abc import Iterator
 from contextlib import contextmanager
 
-from zetcd.commands.zetcdctl.exits import bad_arguments
+from zetcd.commands.zetcdctl.exits import bad_arguments, warn
+from zetcd.commands.zetcdctl.standard_input import read_input
 
 
 def prompt(question: str) -> str:
@@ -39,11 +40,14 @@ def prompt_new_password(user: str) -> str:
 
 def read_word() -> str:
     """Read a line from stdin and return its first word, or an empty string if the line is blank."""
-    return next(iter(_line().split()), "")
+    word = next(iter(_line().split()), "")
+    if not word:
+        warn("standard input has no password, so the new password is empty.")
+    return word
 
 
 def _line() -> str:
-    return sys.stdin.buffer.readline().decode("utf-8", "surrogateescape")
+    return next(read_input(by_line=True), b"").decode("utf-8", "surrogateescape")
 
 
 @contextmanager

@@ -3,7 +3,7 @@
 Scripts often run ``get`` in a loop, and importing click, pyzmq and msgspec takes longer than the rest of the command,
 so this module avoids them. It handles only the success case. If it encounters an unsupported flag, an error or a slow
 member, it prints nothing and falls back to the regular client. This is safe because reads can be retried. See
-docs/protocol.md for the frame format.
+docs/reference/protocol.md for the frame format.
 """
 
 from __future__ import annotations

@@ -9,8 +9,9 @@ from typing import Final, TypeVar
 import click
 
 from zetcd.commands.zetcdctl.cli import Cli, command
-from zetcd.commands.zetcdctl.exits import bad_arguments
-from zetcd.commands.zetcdctl.txn_syntax import parse_compare, parse_operation
+from zetcd.commands.zetcdctl.exits import bad_arguments, warn
+from zetcd.commands.zetcdctl.standard_input import read_input
+from zetcd.commands.zetcdctl.txn_syntax import invalid, parse_compare, parse_operation
 from zetcd.messages.kv import TxnRequest, TxnResponse
 
 T = TypeVar("T")
@@ -52,8 +53,25 @@ def _section(lines: Iterator[str], parse: Callable[[str], T]) -> tuple[T, ...]:
 
 def stdin_lines() -> Iterator[str]:
     """Yield lines from stdin as they arrive, preserving any bytes that are not valid UTF-8."""
-    for line in sys.stdin.buffer:
+    for line in read_input(by_line=True):
         yield line.decode("utf-8", "surrogateescape")
+
+
+def _checked(lines: Iterable[str], *, is_strict: bool) -> Iterator[str]:
+    """Yield ``lines``, and report an early end. The reader of a complete transaction never reaches their end."""
+    line = ""
+    for line in lines:
+        if not line.endswith("\n"):
+            break
+        yield line
+    if is_strict:
+        raise invalid(
+            "the input ended early, so nothing was executed. Each of the three sections must end with a blank line"
+        )
+    if not line.endswith("\n"):
+        problem = "ends within a line, so it may have been cut off" if line else "is empty"
+        warn(f"the input {problem}. Use --strict to refuse an incomplete transaction.")
+        yield line
 
 
 @command("txn", short_help="Processes multiple requests in a single transaction")
@@ -61,12 +79,13 @@ def stdin_lines() -> Iterator[str]:
 @click.option(
     "-i", "--interactive", is_flag=True, help="prompt for each section of the transaction"
 )
+@click.option("--strict", is_flag=True, help="fail unless all three sections end with a blank line")
 @click.pass_obj
-def txn(cli: Cli, arguments: tuple[str, ...], *, interactive: bool) -> None:
+def txn(cli: Cli, arguments: tuple[str, ...], *, interactive: bool, strict: bool) -> None:
     r"""Read a transaction from stdin and execute it atomically.
 
     The input consists of three sections separated by blank lines: the comparisons, the requests to run on success, and
-    the requests to run on failure.
+    the requests to run on failure. Use --strict in pipelines, so that input that was cut off is never executed.
 
     For example, the first section could contain 'mod("key") > "0"', the second 'put key "new value"', and the third
     'get key'.
@@ -80,4 +99,5 @@ def txn(cli: Cli, arguments: tuple[str, ...], *, interactive: bool) -> None:
             sys.stdout.write(text + "\n")
             sys.stdout.flush()
 
-    cli.show(cli.client.call(read_txn(stdin_lines(), prompt), TxnResponse))
+    lines = _checked(stdin_lines(), is_strict=strict)
+    cli.show(cli.client.call(read_txn(lines, prompt), TxnResponse))

@@ -176,7 +176,7 @@ def _lines(cli: Cli, watchings: list[ActiveWatch]) -> Iterator[str]:
 
 
 def _drain(cli: Cli, watchings: list[ActiveWatch]) -> None:
-    """Keep printing watch responses after stdin reaches EOF, as etcdctl does."""
+    """Keep printing watch responses after stdin reaches EOF."""
     while watchings:
         _serve(cli, watchings)
 

@@ -1,0 +1,194 @@
+"""Checks what a script sees when zetcdctl gets a signal, loses its lock or reads incomplete input."""
+
+from __future__ import annotations
+
+import os
+import signal
+import sys
+from contextlib import ExitStack, suppress
+
+import psutil
+import pytest
+
+from tests.integration.cluster import Cluster
+from tests.integration.zetcdctl import Control
+from tests.waiting import wait_until
+from zetcd.client import Client
+from zetcd.commands.zetcdctl.exits import Exit
+
+pytestmark = [pytest.mark.integration, pytest.mark.usefixtures("sigint_is_heard")]
+
+#: A step that prints its process id, and that only SIGKILL ends.
+STEP = """sh -c 'trap "" INT TERM HUP; echo $$; exec sleep 100 >&- 2>&-'"""
+#: A job that prints its process id, and counts signals until SIGUSR1 tells it to exit with 10 plus their number.
+COUNTER = """
+import os, signal
+wanted = {signal.SIGINT, signal.SIGTERM, signal.SIGHUP, signal.SIGUSR1}
+signal.pthread_sigmask(signal.SIG_BLOCK, wanted)
+print(os.getpid(), flush=True)
+count = 0
+while signal.sigwait(wanted) != signal.SIGUSR1:
+    count += 1
+os._exit(10 + count + len(signal.sigpending()))
+"""
+
+
+@pytest.fixture(scope="module")
+def cluster(tmp_path_factory):
+    with Cluster(tmp_path_factory.mktemp("scripts"), size=1) as cluster:
+        yield cluster
+
+
+@pytest.fixture(autouse=True)
+def client(cluster):
+    with Client(cluster.endpoints, timeout=60) as client:
+        client.delete_prefix("job/")
+        yield client
+
+
+@pytest.fixture
+def lock(cluster):
+    """Return a function that starts ``zetcdctl lock`` in a new session, whose processes end with the test."""
+
+    def kill(group):
+        with suppress(ProcessLookupError):
+            os.killpg(group, signal.SIGKILL)
+
+    def start(*job, under=(), endpoints=cluster.endpoints):
+        under = ("setsid", "env", "--default-signal=HUP", *under)
+        running = Control(endpoints).started("lock", "job", "--ttl=1h", "--", *job, under=under)
+        stack.enter_context(running)
+        stack.callback(kill, running.pid)
+        return running
+
+    with ExitStack() as stack:
+        yield start
+
+
+def contenders(client):
+    return client.get_prefix("job/").kvs
+
+
+def announced(running):
+    return psutil.Process(int(running.lines(1)[0]))
+
+
+def expect_waiting(running):
+    assert "another signal" in running.lines(1)[0]
+
+
+@pytest.mark.parametrize(("job", "code"), [(["true"], Exit.INTERRUPTED), ([], 0)])
+def test_an_interrupted_wait_fails_only_with_a_job(lock, client, job, code):
+    client.put("job/holder", "")
+    waiter = lock(*job)
+    wait_until(lambda: len(contenders(client)) == 2)
+    assert waiter.interrupt() == code
+    assert len(contenders(client)) == 1
+
+
+@pytest.mark.parametrize(
+    ("send", "name"), [(os.kill, "SIGINT"), (os.kill, "SIGHUP"), (os.killpg, "SIGTERM")]
+)
+def test_the_job_gets_a_signal_once_and_decides_the_exit_code(lock, client, send, name):
+    holder = lock(sys.executable, "-c", COUNTER)
+    job = announced(holder)
+    send(holder.pid, signal.Signals[name])
+    expect_waiting(holder)
+    assert contenders(client)
+    job.send_signal(signal.SIGUSR1)
+    assert holder.wait() == 11
+    assert not contenders(client)
+
+
+def test_the_job_reads_its_terminal_and_gets_ctrl_c_once(lock):
+    keyboard, terminal = os.openpty()
+    with os.fdopen(keyboard, "wb", 0) as keys, os.fdopen(terminal):
+        under = ("sh", "-c", f'exec "$@" <>{os.ttyname(terminal)}', "sh")
+        holder = lock(sys.executable, "-c", f"input(){COUNTER}", under=under)
+        keys.write(b"\n")
+        job = announced(holder)
+        assert os.getpgid(job.pid) == holder.pid
+        keys.write(b"\x03")
+        expect_waiting(holder)
+        job.send_signal(signal.SIGUSR1)
+        assert holder.wait() == 11
+
+
+@pytest.mark.parametrize(("send", "prefix"), [(os.kill, ""), (os.killpg, ""), (os.kill, "setsid")])
+def test_the_lock_outlasts_a_step_that_survives_its_job(lock, client, send, prefix):
+    holder = lock("sh", "-c", f"{prefix} {STEP}; true")
+    step = announced(holder)
+    send(holder.pid, signal.SIGTERM)
+    expect_waiting(holder)
+    assert contenders(client)
+    step.kill()
+    assert holder.wait() == 128 + signal.SIGTERM
+    assert not contenders(client)
+
+
+def test_a_second_signal_kills_the_steps_but_no_daemon_or_inherited_child(lock):
+    script = f"trap 'exit 0' INT; echo $(setsid -f {STEP}); {STEP} & wait"
+    under = ("sh", "-c", 'sleep 100 & echo $!; exec "$@"', "sh")
+    holder = lock("sh", "-c", script, under=under)
+    inherited, daemon, step = (announced(holder) for _ in range(3))
+    os.kill(holder.pid, signal.SIGINT)
+    expect_waiting(holder)
+    assert holder.interrupt() == 128 + signal.SIGKILL
+    assert [each.is_running() for each in (inherited, daemon, step)] == [True, True, False]
+    daemon.kill()
+
+
+def test_without_a_signal_only_the_job_is_awaited_and_nohup_holds(lock):
+    holder = lock("sh", "-c", f"kill -HUP 0; {STEP} & exit 7", under=("nohup",))
+    step = announced(holder)
+    assert holder.wait() == 7
+    assert step.is_running()
+
+
+@pytest.mark.parametrize("is_native", [True, False])
+def test_a_lost_lock_is_reported_before_the_next_renewal(lock, client, cluster, is_native):
+    urls = cluster.endpoints if is_native else [f"http://127.0.0.1:{cluster.nodes[0].client_port}"]
+    holder = lock(sys.executable, "-c", COUNTER, endpoints=urls)
+    job = announced(holder)
+    (held,) = contenders(client)
+    client.lease_revoke(held.lease)
+    assert held.key.decode() in holder.lines(1)[0]
+    job.send_signal(signal.SIGUSR1)
+    assert holder.wait() == 10
+
+
+@pytest.mark.parametrize("text", ["", "\nput job/limit 10", "\nput job/limit 10000\n\n"])
+def test_a_strict_transaction_refuses_incomplete_input(cluster, client, text):
+    done = Control(cluster.endpoints).run("txn", "--strict", stdin=text)
+    assert (done.returncode, done.stdout) == (Exit.INVALID_INPUT, "")
+    assert not client.get("job/limit").kvs
+
+
+def test_other_transactions_run_and_warn_if_they_seem_cut_off(cluster, client):
+    ctl = Control(cluster.endpoints)
+    assert ctl("txn", "--strict", stdin="\nput job/limit 1\n\n\n") == "SUCCESS\n\nOK\n"
+    assert ctl("txn", stdin="\nput job/limit 2\n") == "SUCCESS\n\nOK\n"
+    for text in ("", "\nput job/limit 10"):
+        done = ctl.run("txn", stdin=text)
+        assert (done.returncode, done.stderr.count("--strict")) == (0, 1)
+    assert client.get("job/limit").kvs[0].value == b"10"
+
+
+@pytest.mark.parametrize("command", ["put key", "txn"])
+def test_huge_input_is_refused_without_being_read(cluster, command):
+    under = ("sh", "-c", 'head -c 3G /dev/zero 2>/dev/null | "$@"', "sh")
+    with Control(cluster.endpoints).started(*command.split(), under=under) as running:
+        assert "256 MiB" in running.lines(1)[0]
+        assert running.wait() == Exit.ERROR
+
+
+def test_a_missing_password_is_reported(cluster):
+    done = Control(cluster.endpoints).run("user", "add", "ada", "--interactive=false")
+    assert (done.returncode, done.stderr[:8]) == (0, "Warning:")
+
+
+def test_output_to_a_full_disk_fails_with_a_message(cluster):
+    under = ("env", "-u", "PYTHONUNBUFFERED", "sh", "-c", 'exec "$@" >/dev/full', "sh")
+    with Control(cluster.endpoints).started("put", "key", "value", under=under) as running:
+        assert running.lines(1)[0].startswith("Error: ")
+        assert running.wait() != 0

@@ -1,0 +1,35 @@
+"""Reads stdin up to a limit, so that a wrong file or an endless stream cannot exhaust memory."""
+
+from __future__ import annotations
+
+import sys
+from collections.abc import Iterator
+from typing import Final
+
+from zetcd.commands.zetcdctl.exits import CtlError
+
+#: This is twice the size of the largest request that a member can accept (32 MiB) with every byte escaped.
+INPUT_BYTES_MAX: Final = 256 << 20
+_BLOCK_BYTES: Final = 1 << 20
+
+
+def read_input(*, by_line: bool) -> Iterator[bytes]:
+    """Yield stdin in lines or in blocks.
+
+    Raises:
+        CtlError: the input exceeds `INPUT_BYTES_MAX`.
+    """
+    if sys.stdin is None:
+        raise CtlError("standard input is closed")
+    stream, left = sys.stdin.buffer, INPUT_BYTES_MAX
+    while part := stream.readline(left + 1) if by_line else stream.read(_BLOCK_BYTES):
+        left -= len(part)
+        if left < 0:
+            raise CtlError(
+                f"standard input exceeds {INPUT_BYTES_MAX >> 20} MiB. A request must fit the cluster's "
+                "max-request-bytes, which is 1.5 MiB by default"
+            )
+        yield part
+        # A short block ends the input. At a terminal, another read would wait for a second Ctrl-D.
+        if not by_line and len(part) < _BLOCK_BYTES:
+            return
