@@ -14,7 +14,7 @@ from zetcd.client import Client
 from zetcd.config.sections import MIB
 from zetcd.errors import RetryClass, SnapshotUnavailable
 from zetcd.runtime.files.durable import OSFileSystem
-from zetcd.runtime.files.write_behind import QUEUED_BYTES_MAX, flush_range
+from zetcd.runtime.files.write_behind import QUEUED_BYTES_MAX, WriteWindow
 
 pytestmark = pytest.mark.integration
 
@@ -64,8 +64,10 @@ def test_a_large_file_stays_just_ahead_of_a_slow_disk_and_reports_its_failure(tm
         file.pwrite(bytes(13 * MIB), 0)
         device.slow(bytes_per_second=20e6)
         before = device.usage().written_bytes
+        # The clock stands still, so that a busy machine does not count as the disk's latency.
+        window = WriteWindow(lambda: 0.0)
         for offset in range(0, 12 * MIB, MIB):
-            flush_range(file, offset, MIB)
+            window.flush(file, offset, MIB)
             assert device.usage().written_bytes - before >= offset - QUEUED_BYTES_MAX
         device.fail()
         file.pwrite(bytes(MIB), 0)

@@ -56,8 +56,8 @@ _HOST: Final = "127.0.0.1"
 _START_POLL_SECONDS: Final = 0.05
 #: How often the nodes are polled after startup.
 _POLL_SECONDS: Final = 1.0
-#: A node that does not respond within this timeout is shown as down, so that it does not hold up polling of the other
-#: nodes.
+#: A node that does not respond within this timeout is shown with "no reply", so that it does not hold up polling of
+#: the other nodes.
 _QUERY_SECONDS: Final = 0.3
 #: Extra time that the nodes are given to exit, on top of the drain timeout, before they are killed.
 _STOP_TIMEOUT_SECONDS: Final = 3.0
@@ -301,7 +301,10 @@ class LocalCluster:
         """Return the supervisor processes of nodes that were restarted manually."""
         found = []
         for node in self._nodes:
-            status = None if node.pid else query_status(node.config, _QUERY_SECONDS).status
+            if node.pid:
+                continue
+            reply = query_status(node.config, _QUERY_SECONDS)
+            status = (query_status(node.config) if reply.is_silent else reply).status
             if status is not None:
                 with contextlib.suppress(psutil.NoSuchProcess):
                     found.append(psutil.Process(status.pid))

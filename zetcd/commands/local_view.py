@@ -107,10 +107,14 @@ class PlainView:
                 self.print_line(line)
 
 
+def _absence(reply: NodeReply) -> str:
+    return "no reply" if reply.is_silent else "down"
+
+
 def _summary(reply: NodeReply) -> str:
     status = reply.status
     if status is None:
-        return f"{reply.name}: down"
+        return f"{reply.name}: {_absence(reply)}"
     return f"{reply.name}: {status.state}, {status.role or 'no role'}, term {status.term}"
 
 
@@ -181,7 +185,7 @@ def cluster_table(
     rows = [
         _row(reply.status, rates.rate(reply.status, now))
         if reply.status is not None
-        else (reply.name, "down", *("-",) * (len(_COLUMNS) - 2))
+        else (reply.name, _absence(reply), *("-",) * (len(_COLUMNS) - 2))
         for reply in replies
     ]
     shown = _fitting_columns(rows, width)

@@ -80,6 +80,8 @@ def dump_command(
     except WalCorruption as error:
         click.echo(f"corrupt: {error.detail}", err=True)
         context.exit(ExitCode.CORRUPTION)
+    except BrokenPipeError:
+        raise  # The log is not at fault, and click exits quietly with code 1.
     except OSError as error:
         click.echo(f"cannot read the log: {error}", err=True)
         context.exit(ExitCode.FAILED)

@@ -22,8 +22,9 @@ from zetcd.offline.check.member_lock import MemberPaths
 from zetcd.offline.check.replay import Replay
 from zetcd.offline.check.store import open_store
 from zetcd.offline.survey import ALTERNATIVES_HINT, Survey, no_log, read_verified_log, why_untrusted
-from zetcd.runtime.files.checkpoints import TABLES_NAME
 from zetcd.runtime.lmdb.backend import LmdbBackend
+from zetcd.runtime.lmdb.file_names import TABLES_NAME
+from zetcd.runtime.processes.stop_signals import unwind_before_dying
 
 __all__ = [
     "loss_error",
@@ -134,7 +135,10 @@ def recovered_store(
         with closing(open_store(Path(base.path), has_values=has_values)) as store:
             yield store
         return
-    with tempfile.TemporaryDirectory(prefix="zetcd-store-", dir=scratch) as name:
+    with (
+        unwind_before_dying(),
+        tempfile.TemporaryDirectory(prefix="zetcd-store-", dir=scratch) as name,
+    ):
         _build(survey, Path(name))
         with closing(open_store(Path(name), has_values=has_values)) as store:
             yield store

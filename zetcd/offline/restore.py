@@ -8,7 +8,7 @@ from __future__ import annotations
 
 import shutil
 from collections.abc import Callable
-from contextlib import closing
+from contextlib import closing, suppress
 from pathlib import Path
 from typing import Final
 
@@ -136,7 +136,8 @@ def make_member(
         unfinished.unlink()
         files.sync_directory(str(data_dir))
     except BaseException:
-        for directory in (data_dir, wal_dir):
+        # The marker goes last, because the cleanup can be interrupted too.
+        for directory in (wal_dir, data_dir):
             _clear(directory, is_made=directory in made)
         raise
     return state
@@ -149,14 +150,14 @@ def _check_empty(path: Path, key: str) -> None:
 
 def _clear(directory: Path, *, is_made: bool) -> None:
     """Remove the files created by a restore. If the restore also created the directory, remove that too."""
-    if is_made:
-        shutil.rmtree(directory, ignore_errors=True)
-    elif directory.is_dir():
-        for each in directory.iterdir():
+    with suppress(OSError):
+        for each in sorted(directory.iterdir(), key=lambda path: path.name == UNFINISHED_NAME):
             if each.is_dir() and each.name not in _FILESYSTEM_ENTRIES:
-                shutil.rmtree(each, ignore_errors=True)
+                shutil.rmtree(each)
             elif not each.is_dir():
                 each.unlink()
+        if is_made:
+            directory.rmdir()
 
 
 def _make(

@@ -13,9 +13,10 @@ from typing import Final
 import lmdb
 
 from zetcd.errors import DiskFailed
-from zetcd.runtime.files.checkpoints import TABLES_NAME
 from zetcd.runtime.files.disk_errors import is_out_of_space
 from zetcd.runtime.lmdb.failures import disk_failure
+from zetcd.runtime.lmdb.file_names import TABLES_NAME
+from zetcd.runtime.processes.stop_signals import unwind_before_dying
 
 _ADVICE: Final = (
     "free up space there, or pass --scratch with a directory that has room for the store"
@@ -26,6 +27,7 @@ _ADVICE: Final = (
 def scratch_directory(purpose: str, parent: Path | None) -> Iterator[Path]:
     """Yield a new directory in ``parent``, which is the value of ``--scratch``, and remove it afterwards."""
     with (
+        unwind_before_dying(),
         tempfile.TemporaryDirectory(prefix=f"zetcd-{purpose}-", dir=parent) as name,
         advise_on_full_disk(Path(name), _ADVICE),
     ):

@@ -19,11 +19,13 @@ from zetcd.offline.check.member_lock import MemberPaths, lock_directories
 from zetcd.offline.check.store import probe
 from zetcd.offline.owner import as_owner_of
 from zetcd.offline.rebuild import no_log, open_recoverable_data
-from zetcd.runtime.files.durable import OSFileSystem
+from zetcd.runtime.files.durable import OSFile, OSFileSystem
 from zetcd.runtime.lmdb import trust as lmdb_trust
 from zetcd.runtime.lmdb.backend import LmdbBackend
 from zetcd.runtime.lmdb.defragmentation import DefragmentableStore
 from zetcd.runtime.lmdb.failures import is_damage
+from zetcd.runtime.lmdb.file_names import TABLES_NAME
+from zetcd.runtime.processes.stop_signals import unwind_before_dying
 
 _CHUNK_BYTES: Final = 4 * 1024 * 1024
 #: An LMDB map size large enough for any store.
@@ -69,28 +71,28 @@ def snapshot_file(path: Path) -> Iterator[Callable[[LmdbBackend], int]]:
         OSError: the file cannot be written.
     """
     partial = path.with_name(f"{path.name}.part")
-    descriptor = os.open(partial, os.O_RDWR | os.O_CREAT | os.O_TRUNC | os.O_CLOEXEC, 0o600)
-    try:
-        yield lambda store: _write(store, descriptor)
-        partial.rename(path)
-        OSFileSystem().sync_directory(str(path.parent))
-    finally:
-        os.close(descriptor)
-        partial.unlink(missing_ok=True)
+    with unwind_before_dying():
+        descriptor = os.open(partial, os.O_RDWR | os.O_CREAT | os.O_TRUNC | os.O_CLOEXEC, 0o600)
+        try:
+            yield lambda store: _write(store, descriptor)
+            partial.rename(path)
+            OSFileSystem().sync_directory(str(path.parent))
+        finally:
+            os.close(descriptor)
+            partial.unlink(missing_ok=True)
 
 
 def _write(backend: LmdbBackend, descriptor: int) -> int:
     """Write the tables followed by their digest, sync the file to disk, and return the file size."""
+    pwrite = OSFile(descriptor).pwrite  # Unlike os.pwrite, this fails on a short write.
     with backend.read() as transaction:
-        exporting = Export(
-            transaction, lambda content, offset: os.pwrite(descriptor, content, offset)
-        )
+        exporting = Export(transaction, pwrite)
         while (size := exporting.step()) is None:
             pass
     digest = hashlib.sha256()
     for offset in range(0, size, _CHUNK_BYTES):
         digest.update(os.pread(descriptor, min(_CHUNK_BYTES, size - offset), offset))
-    os.pwrite(descriptor, digest.digest(), size)
+    pwrite(digest.digest(), size)
     os.fsync(descriptor)
     return size + digest.digest_size
 
@@ -103,7 +105,7 @@ def defragment(paths: MemberPaths, progress: Progress = no_progress) -> tuple[in
         CorruptStore: the store is damaged.
         OSError: there is not enough disk space for a second copy of the store.
     """
-    if not (paths.store_dir / "data.mdb").exists() and not contains_log(str(paths.wal_dir)):
+    if not (paths.store_dir / TABLES_NAME).exists() and not contains_log(str(paths.wal_dir)):
         raise no_log(paths)
     with lock_directories(paths):
         paths.save_store()
@@ -115,7 +117,10 @@ def defragment(paths: MemberPaths, progress: Progress = no_progress) -> tuple[in
         if problem := probe(paths.store_dir, progress):
             raise _corruption_error(paths, problem)
         try:
-            with as_owner_of(paths.owned_file(paths.store_dir / "data.mdb")):
+            with (
+                unwind_before_dying(),
+                as_owner_of(paths.owned_file(paths.store_dir / TABLES_NAME)),
+            ):
                 return _shrink(paths.store_dir, progress)
         except lmdb.Error as error:
             if not is_damage(error):

@@ -33,7 +33,7 @@ from zetcd.standby.command import (
     PrintLine,
     confirmed_status,
 )
-from zetcd.standby.two_primaries import claim
+from zetcd.standby.two_primaries import claim, has_claim
 from zetcd.supervision.status_query import query_status
 
 #: The longest it can take for a source failure to show up in the health verdict.
@@ -54,7 +54,10 @@ def promote(
     with closing(MemberSocket(config)) as member:
         record = confirmed_status(member).record
         if not record.is_standby and record.phase is Phase.OPEN:
-            report("This cluster is already the primary.")
+            # The earlier promotion may have been interrupted before it recorded its claim.
+            lacks_claim = record.is_forced and not has_claim(record)
+            warning = f" {_NOT_STOPPED_WARNING}" if lacks_claim else ""
+            report(f"This cluster is already the primary.{warning}")
             return
         waits = loses_writes and not is_rehearsal
         standby = _standby(config, report, waits=waits) if record.is_standby else None

@@ -42,11 +42,15 @@ def claim(record: StandbyRecord) -> SwitchRequest:
     return SwitchRequest(SwitchAction.RESUME, _raised_revision(record), record.peer)
 
 
+def has_claim(record: StandbyRecord) -> bool:
+    """Return whether a cluster was force-promoted and has recorded its `claim`."""
+    return record.is_forced and record.attempt >= _raised_revision(record)
+
+
 def has_replaced(new: ClusterState, old: ClusterState) -> bool:
     """Return whether ``new`` has a valid claim to have replaced ``old``."""
     record = new.record
-    has_claim = record.is_forced and record.attempt >= _raised_revision(record)
-    if not (has_claim and old.has_role and record.peer == old.cluster_id):
+    if not (has_claim(record) and old.has_role and record.peer == old.cluster_id):
         return False
     # If both clusters were force-promoted and ``new`` does not have the other cluster's latest history, an
     # administrator has to choose between them.

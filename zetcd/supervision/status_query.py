@@ -24,6 +24,8 @@ RESPONSE_SECONDS_MAX: Final = 2.0
 _PATH_COLUMN: Final = 7
 #: The process, user and group ids of a Unix socket's peer.
 _CREDENTIALS: Final = struct.Struct("iII")
+_SILENT: Final = "running, but did not respond"
+_PAUSED: Final = "paused by a signal"
 
 
 class NodeReply(NamedTuple):
@@ -34,6 +36,11 @@ class NodeReply(NamedTuple):
     status: NodeStatus | None
     #: The reason the node did not respond.
     reason: str = ""
+
+    @property
+    def is_silent(self) -> bool:
+        """Whether the node's process exists, but did not respond."""
+        return self.reason.startswith((_SILENT, _PAUSED))
 
 
 def query_status(
@@ -109,7 +116,7 @@ def _diagnose_timeout(path: Path, seconds: float) -> str:
     """Diagnose a timeout by checking whether a process is listening on the socket and what state it is in."""
     import psutil  # noqa: PLC0415 - as zmq above
 
-    silent = f"running, but did not respond within {seconds:g} s: it is either hung or overloaded"
+    silent = f"{_SILENT} within {seconds:g} s: it is either hung or overloaded"
     try:
         with system_socket(AF_UNIX) as probe:
             probe.setblocking(False)
@@ -126,7 +133,7 @@ def _diagnose_timeout(path: Path, seconds: float) -> str:
     except OSError:
         return f"not running: no process is listening on {path}"
     if state == psutil.STATUS_STOPPED:
-        return f"paused by a signal: resume process {pid} and its descendants with kill -CONT"
+        return f"{_PAUSED}: resume process {pid} and its descendants with kill -CONT"
     return f"{silent} (process {pid}: {state})"
 
 

@@ -86,6 +86,9 @@ def test_neither_a_rehearsal_nor_an_empty_standby_stops_the_primary(tmp_path):
         primary.kill()
         wait_source_lost(other)
         assert typed(*STANDBY, "promote", other.config_path, "--lose-writes", "--rehearsal")[0] == 0
+        # An interrupted promotion leaves the same state, so a second run must not imply that the source is dealt with.
+        code, said = typed(*STANDBY, "promote", other.config_path, "--lose-writes")
+        assert (code, "not be stopped" in said) == (0, True)
         primary.start()
         # If a replicator were going to stop the cluster, it would put it on hold before reporting the conflict.
         wait_critical("two-primaries", primary, other)

@@ -26,9 +26,9 @@ from tests.wording import mentions
 from zetcd.commands.local import LocalOptions, prepare
 from zetcd.commands.local_view import LiveView, PlainView, WriteRates, cluster_table
 from zetcd.commands.status import local_configs
-from zetcd.config import load_config
+from zetcd.config import Config, load_config
 from zetcd.errors import ConfigError, ExitCode
-from zetcd.supervision.node_status import ActorStatus, NodeStatus
+from zetcd.supervision.node_status import CONTROL_NAME, ActorStatus, NodeStatus
 from zetcd.supervision.status_query import NodeReply, query_status
 
 PATIENCE_SECONDS = 30.0
@@ -129,6 +129,7 @@ def assert_all_gone(pids: list[int]) -> None:
         wait_until(lambda pid=pid: is_gone(pid), f"{pid} is gone")  # type: ignore[misc]
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("number", [signal.SIGTERM, signal.SIGINT])
 def test_a_signal_ends_every_process(cluster: LocalProcess, number: signal.Signals) -> None:
     cluster.start()
@@ -141,6 +142,7 @@ def test_a_signal_ends_every_process(cluster: LocalProcess, number: signal.Signa
     assert cluster.log().count("stopped") >= 2
 
 
+@pytest.mark.slow
 def test_sigkill_leaves_nothing(cluster: LocalProcess) -> None:
     cluster.start()
     cluster.wait_healthy()
@@ -149,6 +151,7 @@ def test_sigkill_leaves_nothing(cluster: LocalProcess) -> None:
     assert_all_gone(pids)
 
 
+@pytest.mark.slow
 def test_a_killed_node_is_shown_and_may_be_started_again_by_hand(cluster: LocalProcess) -> None:
     cluster.start()
     cluster.wait_healthy()
@@ -172,6 +175,7 @@ def test_a_killed_node_is_shown_and_may_be_started_again_by_hand(cluster: LocalP
     assert again.wait(PATIENCE_SECONDS) == ExitCode.OK
 
 
+@pytest.mark.slow
 def test_a_node_that_cannot_start_ends_the_cluster_with_its_exit_code(
     cluster: LocalProcess,
 ) -> None:
@@ -184,6 +188,7 @@ def test_a_node_that_cannot_start_ends_the_cluster_with_its_exit_code(
     assert "listen-native-client-urls tcp://127.0.0.1:" in cluster.log()
 
 
+@pytest.mark.slow
 def test_on_a_terminal_the_nodes_log_to_files_and_a_table_is_shown(cluster: LocalProcess) -> None:
     terminal, far = pty.openpty()
     cluster.start(far)
@@ -211,6 +216,7 @@ def test_on_a_terminal_the_nodes_log_to_files_and_a_table_is_shown(cluster: Loca
     os.close(terminal)
 
 
+@pytest.mark.slow
 @pytest.mark.integration
 def test_the_demo_shows_the_state_and_commands_that_work_and_no_log(cluster: LocalProcess) -> None:
     """Check the output of `make run` when it is redirected to a pipe."""
@@ -357,3 +363,16 @@ def test_the_command_that_restarts_a_node_quotes_its_path(tmp_path):
     directory = tmp_path / "Ada's cluster"
     (node,) = prepare(LocalOptions(1, directory, 5000), directory)
     assert shlex.split(node.start_command())[1:] == ["supervise", str(node.file)]
+
+
+def test_a_node_is_down_only_if_nothing_listens(tmp_path, monkeypatch, capsys) -> None:
+    monkeypatch.chdir(tmp_path)
+    config, view = Config(name="a", runtime_dir=str(tmp_path)), PlainView()
+    with socket.socket(socket.AF_UNIX) as listener:
+        listener.bind(CONTROL_NAME)
+        listener.listen()
+        busy = query_status(config, 0.01)
+    for reply in (NodeReply("a", status_of("a")), busy, query_status(config, 0.01)):
+        view.show([reply], 0.0)
+    assert capsys.readouterr().out.splitlines()[1:] == ["a: no reply", "a: down"]
+    assert list(cluster_table([busy], WriteRates(), 0.0).columns[1].cells) == ["no reply"]

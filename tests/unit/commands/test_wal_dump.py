@@ -3,6 +3,9 @@
 from __future__ import annotations
 
 import json
+import os
+import subprocess
+import sys
 from pathlib import Path
 
 import pytest
@@ -119,3 +122,13 @@ def test_an_empty_directory_is_no_error(tmp_path: Path) -> None:
     result = dump(tmp_path)
     assert result.exit_code == 0
     assert "no segments" in result.output
+
+
+@pytest.mark.slow
+def test_a_closed_pipe_is_not_blamed_on_the_log(directory: Path) -> None:
+    reader, writer = os.pipe()
+    os.close(reader)
+    command = [sys.executable, "-m", "zetcd", "wal", "dump", directory]
+    done = subprocess.run(command, stdout=writer, stderr=subprocess.PIPE, check=False)
+    os.close(writer)
+    assert (done.returncode, done.stderr) == (ExitCode.FAILED, b"")

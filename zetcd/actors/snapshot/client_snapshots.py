@@ -10,6 +10,7 @@ budget allows, so that they do not compete with the log for the disk.
 
 from __future__ import annotations
 
+import errno
 import hashlib
 from collections.abc import Callable, Generator, Iterator
 from dataclasses import dataclass, field
@@ -54,6 +55,8 @@ _LATE_SECONDS: Final = 0.001
 #: is left for the download.
 _START_SHARE: Final = 0.1
 _WRITE_SHARE: Final = 0.5
+#: The size of a snapshot is unknown until it has been written, so the check for space uses the size of the store.
+_SIZE_NOTE: Final = "a snapshot is not compressed, so it can need many times the size of the store"
 
 
 @dataclass(slots=True)
@@ -163,17 +166,16 @@ class Backups:
             self._begin(sender, request, now)
             return
         backup = self._backups.get(request.snapshot_id)
-        if backup is None or backup.reader != sender:
+        # An id is issued with the first part, so nobody can know that of an unfinished file.
+        if backup is None or backup.reader != sender or not backup.total_bytes:
             self._refuse(sender, request, "the requested snapshot is no longer available")
             return
         backup.used_at = now
         if backup.failure:
             self._refuse(sender, request, backup.failure)
             self._remove(backup)
-        elif backup.total_bytes:
-            self._respond(backup, request)
         else:
-            backup.waiting.append(request)
+            self._respond(backup, request)
 
     def _begin(self, sender: Address, request: SnapshotRead, now: float) -> None:
         if len(self._backups) >= BACKUPS_MAX:
@@ -338,7 +340,7 @@ class Backups:
     def _respond(self, backup: _Backup, request: SnapshotRead) -> None:
         assert backup.file is not None, "a finished snapshot must have an open file"
         size = min(PART_BYTES, backup.total_bytes - request.offset)
-        if size <= 0:
+        if size <= 0 or request.offset < 0:
             self._refuse(
                 backup.reader, request, f"offset {request.offset} is beyond the end of the snapshot"
             )
@@ -367,6 +369,8 @@ class Backups:
         self._send(to, part)
 
     def _abort(self, backup: _Backup, reason: str | OSError) -> None:
+        if isinstance(reason, OSError) and reason.errno == errno.ENOSPC:
+            reason.strerror = f"{reason.strerror}; {_SIZE_NOTE}"
         self.failed_count += 1
         self._log.error("failed to create a snapshot for a client", error=str(reason))
         for request in backup.waiting:

@@ -28,7 +28,7 @@ from zetcd.common.go_text import duration_text, os_error_text, size_text
 from zetcd.common.keys.encryption import EXPORT_NOTE, keys_of_environment
 from zetcd.core.etcd_snapshot import ImportOptions, hash_kv, status_of
 from zetcd.errors import ExitCode, InvalidArgument, UnappliedWrites, ZetcdError, cause_of
-from zetcd.health.survivor import BUMP_REVISION, BUMP_REVISION_MAX
+from zetcd.health.survivor import BUMP_REVISION, BUMP_REVISION_MAX, revision_increase
 from zetcd.messages.raft import HistoryOrigin
 from zetcd.offline.check.member_lock import MemberPaths
 from zetcd.offline.etcd_source import (
@@ -109,7 +109,8 @@ def _expand_name(group: click.Group, word: str) -> str:
     fitting = sorted(name for name in group.commands if name.startswith(word))
     if word in fitting or not fitting:
         return word
-    if len(fitting) > 1:
+    # "r" and "re" meant "restore" before "revision-bump" existed.
+    if len(fitting) > 1 and fitting != ["restore", "revision-bump"]:
         raise click.UsageError(f'ambiguous command "{word}": could be {" or ".join(fitting)}')
     return fitting[0]
 
@@ -467,6 +468,17 @@ def force_new_cluster(
         )
 
 
+@root.command("revision-bump")
+@click.argument("highest", type=click.IntRange(0, BUMP_REVISION_MAX - BUMP_REVISION), default=0)
+def revision_bump(highest: int) -> None:
+    """Print the number to pass to --bump-revision in a recovery.
+
+    The number grows with time, so run this command once and give every member the same result. After an earlier
+    recovery, pass the highest revision that you know of as HIGHEST. The result exceeds it by at least one billion.
+    """
+    click.echo(max(revision_increase(time.time()), highest + BUMP_REVISION))
+
+
 @root.command("dismiss-history")
 @click.argument("history_id", metavar="ID")
 @click.option("--data-dir", type=_DIRECTORY, required=True)
@@ -534,6 +546,9 @@ def run(arguments: list[str]) -> int:
     except click.ClickException as error:
         sys.stderr.write(f"Error: {error.format_message()}\n")
         return ExitCode.USAGE
+    except click.Abort:
+        sys.stderr.write("Error: the command was interrupted\n")
+        return ExitCode.FAILED
     except UnreadableFile as error:
         sys.stderr.write(f"Error: {error}\n")
         return ExitCode.FAILED

@@ -53,7 +53,7 @@ def scrub_in_child(directory: Path, progress: Progress = no_progress) -> list[Fi
     """Scrub the store in a child process. Return the findings, or an error message if the file is unreadable.
 
     Raises:
-        OSError: the file cannot be opened for a reason other than damage.
+        OSError: the file cannot be opened for a reason other than damage, or the child was told to stop.
     """
     command = [sys.executable, "-m", "zetcd.offline.check.store", str(directory)]
     line = ""
@@ -71,6 +71,8 @@ def scrub_in_child(directory: Path, progress: Progress = no_progress) -> list[Fi
         raise OSError(child.returncode, line)
     if child.returncode < 0:
         name = signal.Signals(-child.returncode).name
+        if name in ("SIGHUP", "SIGINT", "SIGTERM"):
+            raise OSError(f"the process that reads {directory} was stopped by {name}")
         return f"the file is damaged: the process reading it crashed with {name}"
     return f"the file is damaged: {line or 'it cannot be read'}"
 

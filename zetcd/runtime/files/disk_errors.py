@@ -38,7 +38,7 @@ def no_space_error(path: str, wanted_bytes: int, free_bytes: int) -> OSError:
     )
     if wanted_bytes:
         reason += (
-            f" (the copy requires {wanted_bytes} bytes, but only {max(0, free_bytes)} are available outside the "
-            "reserved space)"
+            f" (the copy requires at least {wanted_bytes} bytes, but only {max(0, free_bytes)} are available "
+            "outside the reserved space)"
         )
     return OSError(errno.ENOSPC, reason, path)

@@ -5,6 +5,8 @@ from __future__ import annotations
 import contextlib
 import os
 import signal
+import sys
+import threading
 from collections.abc import Iterator
 from typing import Final
 
@@ -58,6 +60,34 @@ def exit_on_sigterm(code: int = 128 + signal.SIGTERM) -> None:
         # An exception would be lost if the handler interrupted a finalizer, such as that of an import lock.
         signal.signal(signal.SIGTERM, lambda *_: os._exit(code))
     signal.pthread_sigmask(signal.SIG_UNBLOCK, [signal.SIGTERM])
+
+
+@contextlib.contextmanager
+def unwind_before_dying() -> Iterator[None]:
+    """Let the block clean up before SIGTERM or SIGHUP kills this process.
+
+    A signal that is already handled or ignored is left alone. Outside the main thread, this has no effect.
+    """
+    received: list[int] = []
+
+    def unwind(number: int, _frame: object) -> None:
+        received.append(number)
+        # `timeout` and a closing terminal both signal twice, which must not interrupt the cleanup.
+        if len(received) == 1 or sys.exception() is None:
+            sys.exit(128 + number)
+
+    is_main = threading.current_thread() is threading.main_thread()
+    numbers = (signal.SIGTERM, signal.SIGHUP) if is_main else ()
+    fatal = [each for each in numbers if signal.getsignal(each) is signal.SIG_DFL]
+    try:
+        for each in fatal:
+            signal.signal(each, unwind)
+        yield
+    finally:
+        for each in fatal:
+            signal.signal(each, signal.SIG_DFL)
+        if received:
+            signal.raise_signal(received[0])
 
 
 def received_signals(descriptor: int) -> tuple[signal.Signals, ...]:

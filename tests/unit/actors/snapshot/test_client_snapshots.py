@@ -332,3 +332,30 @@ def test_a_file_waits_for_the_disk_unless_its_client_would_time_out(tmp_path, ti
     stage.backups.close()
     stage.backend.close()
     assert ("wait_for_writeback" in disk.calls) == waits
+
+
+def test_an_id_that_was_not_issued_yet_is_refused(tmp_path: Path) -> None:
+    stage = Stage(tmp_path)
+    stage.read(0, 0)
+    stage.read(1001, 0)
+    assert stage.settle().blob
+    assert [bool(part.failure) for _, part in stage.parts] == [True, False]
+    stage.backend.close()
+
+
+def test_a_negative_offset_is_refused(stage: Stage) -> None:
+    stage.read(0, 0)
+    stage.read(stage.settle().snapshot_id, -1)
+    assert "offset -1" in stage.settle().failure
+
+
+def test_the_size_of_the_store_is_not_reported_as_the_whole_need(tmp_path: Path) -> None:
+    disk = MemoryFileSystem()
+    disk.room_bytes = 1
+    stage = Stage(tmp_path, disk=disk)
+    stage.read(0, 0)
+    part = stage.settle()
+    assert part.is_disk_failure
+    assert f"at least {stage.source.size().used_bytes}" in part.failure
+    assert "not compressed" in part.failure
+    stage.backend.close()

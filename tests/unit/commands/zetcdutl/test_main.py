@@ -4,6 +4,9 @@ from __future__ import annotations
 
 import fcntl
 import hashlib
+import signal
+import subprocess
+import sys
 from pathlib import Path
 
 import click
@@ -11,6 +14,7 @@ import pytest
 
 from tests.unit.core.etcd_snapshot.stores import History, exported, sample
 from tests.wording import mentions
+from zetcd.commands.zetcdutl import program
 from zetcd.commands.zetcdutl.main import normalize_arguments, root, run
 from zetcd.config.loading import config_from_table
 from zetcd.core.apply.tables import has_checksums
@@ -80,6 +84,7 @@ def test_status_in_etcdutls_formats(file: Path, capsys: pytest.CaptureFixture[st
     assert capsys.readouterr().out.startswith("zetcdutl version: ")
 
 
+@pytest.mark.slow
 def test_each_member_of_a_cluster_restores_the_same_store(
     file: Path, tmp_path: Path, history: History
 ) -> None:
@@ -224,6 +229,7 @@ def stopped_member(directory: Path, history: History) -> None:
     (directory / "wal").mkdir()
 
 
+@pytest.mark.slow
 def test_export_and_defrag_of_a_stopped_member(
     tmp_path: Path, history: History, file: Path, capsys: pytest.CaptureFixture[str]
 ) -> None:
@@ -383,3 +389,79 @@ def test_what_may_be_two_things_is_refused() -> None:
         normalize_arguments(group, ["s"])
     with pytest.raises(click.UsageError, match=r'"maybe" for \S+: expected true or false'):
         normalize_arguments(root, ["snapshot", "restore", "f", "--skip-hash-check=maybe"])
+
+
+def test_a_revision_bump_is_one_that_a_recovery_accepts(capsys):
+    assert run(["revision-bump"]) == 0
+    assert 10**9 <= int(capsys.readouterr().out) <= 10**15
+    for highest in ("", "x", "-1", str(10**15)):
+        assert run(["revision-bump", highest]) == ExitCode.USAGE
+
+
+def test_released_abbreviations_keep_their_meaning():
+    expanded = [normalize_arguments(program.utl.root, [each]) for each in ("r", "re", "rev")]
+    assert expanded == [["restore"], ["restore"], ["revision-bump"]]
+
+
+def run_after(preparation: str, *arguments: object) -> subprocess.CompletedProcess[str]:
+    """Run zetcdutl in a new process that first executes ``preparation``."""
+    script = f"""
+import os, resource, signal, sys
+from zetcd.commands.zetcdutl.program import main
+signal.signal(signal.SIGHUP, signal.SIG_DFL)
+signal.signal(signal.SIGINT, signal.default_int_handler)
+def signal_at(number, event, name):
+    def hook(happened, details):
+        if happened == event and str(details[0]).endswith(name):
+            signal.raise_signal(number)
+    sys.addaudithook(hook)
+{preparation}
+main()
+"""
+    command = [sys.executable, "-B", "-c", script, *map(str, arguments)]
+    return subprocess.run(command, capture_output=True, text=True, check=False)
+
+
+@pytest.mark.slow
+@pytest.mark.parametrize("name", ["SIGINT", "SIGTERM", "SIGHUP", "SIGKILL"])
+def test_an_interrupted_export_fails_and_keeps_the_earlier_file(tmp_path, history, name):
+    number, out = signal.Signals[name], tmp_path / "out.db"
+    stopped_member(tmp_path / "member", history)
+    out.write_text("earlier")
+    interruption = f"signal_at({number}, 'os.rename', '.part')"
+    done = run_after(interruption, "export", out, "--data-dir", tmp_path / "member")
+    assert done.returncode == (1 if name == "SIGINT" else -number)
+    assert "Traceback" not in done.stderr
+    assert (done.stdout, out.read_text()) == ("", "earlier")
+    assert (tmp_path / "out.db.part").exists() == (name == "SIGKILL")
+
+
+@pytest.mark.slow
+def test_an_export_whose_last_write_is_short_fails(tmp_path, history, file):
+    stopped_member(tmp_path / "member", history)
+    limit = f"resource.setrlimit(resource.RLIMIT_FSIZE, [{file.stat().st_size - 1}] * 2)"
+    done = run_after(limit, "export", tmp_path / "out.db", "--data-dir", tmp_path / "member")
+    assert done.returncode == ExitCode.FAILED
+    assert not list(tmp_path.glob("out.db*"))
+
+
+@pytest.mark.slow
+def test_an_interrupted_restore_removes_its_marker_last(tmp_path, file):
+    data, logs = tmp_path / "data", tmp_path / "logs"
+    twice = "signal_at(signal.SIGINT, 'open', '.wal'); signal_at(signal.SIGKILL, 'os.remove', 'unfinished')"
+    done = run_after(twice, "snapshot", "restore", file, "--data-dir", data, "--wal-dir", logs)
+    assert done.returncode == -signal.SIGKILL
+    assert [each.name for each in data.iterdir()] == ["unfinished"]
+    assert not logs.exists()
+
+
+def test_a_store_is_not_called_damaged_because_its_reader_was_stopped(
+    tmp_path, history, monkeypatch, capsys
+):
+    stopped_member(tmp_path / "member", history)
+    python = tmp_path / "python"
+    python.write_text("#!/bin/sh\nexec env --default-signal sh -c 'kill -TERM $$'\n")
+    python.chmod(0o700)
+    monkeypatch.setattr(sys, "executable", str(python))
+    assert run(["defrag", "--data-dir", str(tmp_path / "member")]) == ExitCode.FAILED
+    assert "SIGTERM" in capsys.readouterr().err

@@ -7,7 +7,8 @@ import select
 import signal
 from collections.abc import Callable
 
-from zetcd.runtime.processes.stop_signals import received_signals, stop_signals
+from zetcd.offline.scratch import scratch_directory
+from zetcd.runtime.processes.stop_signals import received_signals, stop_signals, unwind_before_dying
 
 
 def exit_code_of(function: Callable[[], bool]) -> int:
@@ -94,6 +95,30 @@ def test_a_late_signal_has_no_effect() -> None:
         with stop_signals():
             pass
         os.kill(os.getpid(), signal.SIGTERM)
+        return True
+
+    assert exit_code_of(function) == 0
+
+
+def test_a_repeated_hangup_kills_only_after_the_cleanup(tmp_path) -> None:
+    def function() -> bool:
+        with scratch_directory("test", tmp_path):
+            try:
+                signal.raise_signal(signal.SIGHUP)
+            finally:
+                signal.raise_signal(signal.SIGHUP)
+                (tmp_path / "cleaned").touch()
+        return True
+
+    assert exit_code_of(function) == -signal.SIGHUP
+    assert [each.name for each in tmp_path.iterdir()] == ["cleaned"]
+
+
+def test_work_under_nohup_is_not_unwound() -> None:
+    def function() -> bool:
+        signal.signal(signal.SIGHUP, signal.SIG_IGN)
+        with unwind_before_dying():
+            signal.raise_signal(signal.SIGHUP)
         return True
 
     assert exit_code_of(function) == 0
