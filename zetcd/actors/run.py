@@ -26,8 +26,10 @@ from zetcd.messages.node import ActorRole
 from zetcd.runtime.clock import Clock, SystemClock
 from zetcd.runtime.files.disk_errors import describe_error
 from zetcd.runtime.files.durable import ReadFailed
+from zetcd.runtime.lmdb.memory_budget import fit_batches
 from zetcd.runtime.mailbox import Address, Mailbox, ZmqMailbox
 from zetcd.runtime.processes.crash_log import report_crash
+from zetcd.runtime.processes.memory import Memory
 from zetcd.runtime.processes.process import (
     raise_priority,
     reuse_large_buffers,
@@ -54,7 +56,7 @@ MODULES: Final = {
 
 #: Low-priority actors, which get about a third of the normal CPU share on a busy core. Their work, such as checking
 #: passwords and copying the store, is CPU-intensive but not urgent. They do not preempt other processes when they
-#: wake up (docs/decisions/0091-consensus-runs-first.md).
+#: wake up ("CPU priorities" in docs/internals/processes.md).
 _LOW_PRIORITY: Final = frozenset({ActorRole.PASSWORD, ActorRole.SNAPSHOT})
 _LOW_PRIORITY_NICE: Final = 5
 
@@ -144,6 +146,8 @@ def run_actor(config: Config, address: Address, incarnation: int) -> int:
             decoder=inbox,
             context=context,
         )
+        if address.role in (ActorRole.RAFT, ActorRole.WAL):
+            config = fit_batches(config, Memory().limit_bytes())
         setting = ActorContext(config, SystemClock(), mailbox, context)
         actor, extra_sources = build(setting)
         actor.resend_seconds = _REPORT_INTERVAL_SHARE * _shortest_timeout(config.supervisor)

@@ -96,8 +96,8 @@ _BUFFERED_SECONDS: Final = 0.04
 #: A sync can take seconds. All writes that arrive in the meantime must fit in the next batch, or the log would never
 #: catch up. This limit therefore exceeds the raft actor's maximum number of pending writes.
 _MESSAGES_PER_ITERATION_MAX: Final = 32_768
-#: How often the log size is reported to the snapshot actor.
-_LOG_SIZE_SECONDS: Final = 1.0
+#: How often the actor does its upkeep and reports the log size to the snapshot actor.
+_UPKEEP_SECONDS: Final = 1.0
 #: Each segment is closed at a random offset within the last 1/16 of the configured segment size.
 _STAGGER_SHARE: Final = 16
 #: The number of recent fdatasync durations kept for the statistics in `zetcd status`.
@@ -230,7 +230,7 @@ class WalActor(Actor):
         #: The index of the latest checkpoint mark reported to the raft and snapshot actors. The mark is reported again
         #: after a restart.
         self._reported_mark: Index = 0
-        self._next_log_size = 0.0
+        self._next_upkeep = 0.0
         self._config = config
         self.messages_per_iteration_max = _MESSAGES_PER_ITERATION_MAX
         self._slow_from = clock.now() + config.test_fdatasync_delay_after
@@ -264,7 +264,7 @@ class WalActor(Actor):
                 self._restart_for_recovery()
         elif neighbour == SNAPSHOT:
             self._mark = None
-            self._next_log_size = 0.0
+            self._next_upkeep = 0.0
 
     def handle(self, sender: Address, message: Message, now: float) -> None:
         """Handle a request from the raft actor or the snapshot actor."""
@@ -313,8 +313,9 @@ class WalActor(Actor):
         if self._releaser.is_due and self._releaser.step():
             # Notify the raft actor, so that it does not try to send deleted entries.
             self.mailbox.send(RAFT, self._marked_message())
-        if now >= self._next_log_size:
-            self._report_log_size(now)
+        if now >= self._next_upkeep:
+            self._do_upkeep(now)
+            self._report_log_size()
 
     def wait_seconds(self, now: float) -> float:
         """Return how long the loop may sleep, which is 0 while any work is due."""
@@ -323,9 +324,7 @@ class WalActor(Actor):
         if self._pending or self._releaser.is_due:
             return 0.0
         due = (
-            min(self._notify_at, self._next_log_size)
-            if self._buffered_batches
-            else self._next_log_size
+            min(self._notify_at, self._next_upkeep) if self._buffered_batches else self._next_upkeep
         )
         return min(max(0.0, due - now), super().wait_seconds(now))
 
@@ -419,7 +418,7 @@ class WalActor(Actor):
         The raft and snapshot actors each reply with the index up to which the log can be deleted.
         """
         self._reported_mark = self._storage.snapshot.index
-        self._next_log_size = 0.0
+        self._next_upkeep = 0.0
         for each in (RAFT, SNAPSHOT):
             self.mailbox.send(each, self._marked_message())
 
@@ -443,8 +442,9 @@ class WalActor(Actor):
         """Restart this actor and the raft actor, so that recovery can determine how much of the log is valid."""
         self.exit_code, self.is_running = ExitCode.RESTORE, False
 
-    def _report_log_size(self, now: float) -> None:
-        self._next_log_size = now + _LOG_SIZE_SECONDS
+    def _do_upkeep(self, now: float) -> None:
+        """Poll the archiver's progress, advance any repair or format change, and pace the background work."""
+        self._next_upkeep = now + _UPKEEP_SECONDS
         self._releaser.poll_archive(now)
         storage = self._storage
         self._step_repair(now)
@@ -454,6 +454,9 @@ class WalActor(Actor):
         if storage.background is not None:
             storage.background.pause_seconds = self._pressure.pause_seconds
             storage.background.check_reserve()
+
+    def _report_log_size(self) -> None:
+        storage = self._storage
         size = LogSize(
             storage.last_index,
             storage.snapshot.index,

@@ -85,6 +85,7 @@ SPLIT = {
     "zetcd.gateway.etcd.endpoints": ("zetcd.gateway.etcd.console_files",),
     "zetcd.offline.lone_member": ("zetcd.health.survivor",),
     "zetcd.runtime.files.log_storage": ("zetcd.runtime.files.log_options",),
+    "zetcd.runtime.files.write_behind": ("zetcd.compat.fixed_window",),
     "zetcd.runtime.lmdb.defragmentation": ("zetcd.runtime.lmdb.placement",),
     "zetcd.runtime.lmdb.pages": ("zetcd.compat.page_copy",),
     "zetcd.setup.rotate": ("zetcd.compat.archive_setup",),

@@ -56,7 +56,8 @@ class RaftConfig:
     #: Maximum total size, in bytes, of the entries sent to the apply actor at one time. This limit keeps the actor
     #: responsive.
     apply_bytes_max: int = setting(4 * MIB, "bytes", low=64 * KIB, high=64 * MIB, shared=True)
-    #: Maximum total size, in bytes, of the entries that have been sent to the apply actor but not yet applied.
+    #: Maximum total size, in bytes, of the entries that have been sent to the apply actor but not yet applied. A
+    #: member with less than 768 MiB of memory uses at most 8 MiB, or ``apply-bytes-max`` if that is larger.
     applying_bytes_max: int = setting(32 * MIB, "bytes", low=64 * KIB, high=1 * GIB, shared=True)
     #: Maximum number of linearizable read rounds that can be waiting for confirmation from a quorum.
     reads_waiting_max: int = setting(4096, "read rounds", low=1, high=1_000_000, shared=True)
@@ -76,7 +77,8 @@ class RaftConfig:
     #: log can only join an existing cluster, as if ``initial-cluster-state = "existing"`` were set. If empty, there is
     #: no deadline.
     founding_until: str = setting("")
-    #: Nice value of the raft process. A negative value raises its scheduling priority, if the system permits.
+    #: Nice value of the raft and peer-tls processes. A negative value raises their scheduling priority, if the system
+    #: permits.
     nice: int = setting(-5, "niceness", low=-20, high=19)
 
 
@@ -87,7 +89,8 @@ class WalConfig:
     #: Size of each preallocated log segment (etcd: 64 MB).
     segment_bytes: int = setting(64 * MIB, "bytes", low=64 * KIB, high=1 * GIB)
     #: Maximum number of bytes written per batch (one pwrite and one fdatasync). All entries that arrive during a slow
-    #: fdatasync must fit in the next batch, or the log will never catch up.
+    #: fdatasync must fit in the next batch, or the log will never catch up. A member with less than 768 MiB of memory
+    #: uses at most 8 MiB.
     batch_bytes_max: int = setting(32 * MIB, "bytes", low=64 * KIB, high=64 * MIB)
     #: Maximum total size, in bytes, of the entries returned to the raft actor by a single log read.
     read_bytes_max: int = setting(1 * MIB, "bytes", low=4 * KIB, high=64 * MIB)
@@ -380,7 +383,7 @@ class SupervisorConfig:
         30.0, "s; allows extra time for a slow disk", low=1, high=3600
     )
     #: Like ``silent-seconds-max``, but for the snapshot actor, which cannot report to the supervisor while it is
-    #: writing a checkpoint to a slow disk.
+    #: writing a checkpoint to a slow disk. It also applies to the audit actor.
     snapshot_silent_seconds_max: float = setting(
         300.0, "s; allows extra time for a slow disk", low=1, high=3600
     )

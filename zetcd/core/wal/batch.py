@@ -18,7 +18,7 @@ from typing import Final, NamedTuple
 import google_crc32c
 
 from zetcd.common.scalars import Index
-from zetcd.core.wal.record import EntriesRecord, Record, encode_record
+from zetcd.core.wal.record import EntriesRecord, Record, record_parts
 from zetcd.core.wal.segment import SECTOR_BYTES, SEGMENT_HEADER_BYTES, SegmentHeader
 
 #: Batch offsets and lengths are multiples of this value, which is also the size of a batch header.
@@ -135,12 +135,18 @@ def start_of(segment: SegmentHeader) -> Cursor:
 
 
 def draft_batch(records: Sequence[Record]) -> BatchDraft:
-    """Encode ``records`` into the body of a batch."""
-    parts = [encode_record(record) for record in records]
+    """Encode ``records`` into the body of a batch. The draft's records omit their entries, which the body holds."""
+    parts = [part for record in records for part in record_parts(record)]
     used = sum(len(part) for part in parts) + len(END_MARK)
     parts.append(_PADDING[-used % BATCH_ALIGNMENT_BYTES])
     parts.append(END_MARK)
-    return BatchDraft(records, b"".join(parts))
+    return BatchDraft([_without_payload(record) for record in records], b"".join(parts))
+
+
+def _without_payload(record: Record) -> Record:
+    if type(record) is EntriesRecord:
+        return EntriesRecord(record.first_index, record.term, record.entries_count, b"")
+    return record
 
 
 def encode_batch(draft: BatchDraft, cursor: Cursor, *, last_index: Index, flags: int = 0) -> Batch:
@@ -177,11 +183,11 @@ def zero_sectors(content: bytes, offset: int) -> int:
     return sum([content.startswith(_ZERO_SECTOR, start) for start in starts])
 
 
-def batch_bytes(batch: Batch, seed: int) -> bytes:
-    """Serialize ``batch``. ``seed`` is the `SegmentHeader.seed` of the segment that it will be written to."""
+def batch_bytes(batch: Batch, seed: int, padding: bytes = b"") -> bytes:
+    """Serialize ``batch``, followed by ``padding``. ``seed`` is the `SegmentHeader.seed` of its segment."""
     fields = _HEADER.pack(BATCH_MAGIC, *batch.header)
     end = _HEADER_END.pack(google_crc32c.extend(seed, fields), HEADER_MARK)
-    return b"".join((fields, end, batch.body))
+    return b"".join((fields, end, batch.body, padding))
 
 
 def decode_batch_header(window: bytes, position: int, seed: int) -> BatchHeader | None:

@@ -111,11 +111,20 @@ def _frame(kind: RecordType, body: bytes) -> bytes:
     return b"".join((_HEAD.pack(kind, len(body)), body, padding))
 
 
+def record_parts(record: Record) -> list[bytes]:
+    """Return the parts that make up the serialized record, without copying its entries."""
+    if type(record) is not EntriesRecord:
+        return [encode_record(record)]
+    first_index, term, count, payload = record
+    length = _ENTRIES.size + len(payload)
+    head = _HEAD.pack(RecordType.ENTRIES, length) + _ENTRIES.pack(first_index, term, count, 0)
+    return [head, payload, _PADDING[-length % RECORD_ALIGNMENT_BYTES]]
+
+
 def encode_record(record: Record) -> bytes:
     """Serialize a record and pad it to a multiple of `RECORD_ALIGNMENT_BYTES`."""
     if type(record) is EntriesRecord:
-        first_index, term, count, payload = record
-        return _frame(RecordType.ENTRIES, _ENTRIES.pack(first_index, term, count, 0) + payload)
+        return b"".join(record_parts(record))
     if type(record) is HardStateRecord:
         state = record.hard_state
         body = _HARD_STATE.pack(state.term, state.vote, state.commit)

@@ -48,15 +48,14 @@ from zetcd.runtime.files.checkpoint_tables import (
 )
 from zetcd.runtime.files.disk_errors import no_space_error
 from zetcd.runtime.files.durable import File, FileSystem, ReadableFile, ReadFailed
-from zetcd.runtime.files.write_behind import flush_range
+from zetcd.runtime.files.write_behind import WriteWindow
 from zetcd.runtime.lmdb.checkpoint import store_factory
+from zetcd.runtime.lmdb.file_names import TABLES_NAME
 from zetcd.telemetry.progress import Progress, no_progress
 
 #: The default number of bytes to read, hash or copy per step. A step of this size takes half a millisecond. The data
 #: written in each step delays the log's next fdatasync (see `python -m bench tails`).
 SLICE_BYTES: Final = 512 * 1024
-#: The name of LMDB's data file.
-TABLES_NAME: Final = "data.mdb"
 #: The file name of a checkpoint that is still being written.
 _DRAFT_NAME: Final = f"own{PARTIAL_SUFFIX}"
 
@@ -79,6 +78,7 @@ class CheckpointDraft:
         self._file = files.filesystem.open(self._path, is_new=True)
         self._digest = hashlib.sha256()
         self._tables_bytes = self.flushed_bytes = 0
+        self._window = WriteWindow()
         self._description: CheckpointDescription | None = None
         self._pages: TablesCopy | None = None
         self._content: ContentCopy | None = None
@@ -134,7 +134,7 @@ class CheckpointDraft:
     def flush_slice(self) -> None:
         """Flush one slice to disk, so that a log sync never has to wait for the entire file to be flushed."""
         size = min(self._files.slice_bytes, self._tables_bytes - self.flushed_bytes)
-        flush_range(self._file, self.flushed_bytes, size)
+        self._window.flush(self._file, self.flushed_bytes, size)
         self.flushed_bytes += size
 
     def _step_pages(self, pages: TablesCopy) -> None:

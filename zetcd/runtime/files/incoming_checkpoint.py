@@ -14,7 +14,7 @@ from zetcd.core.checkpoint.receiving import NO_PARTIAL, PartialCheckpoint, Recei
 from zetcd.errors import CorruptCheckpoint
 from zetcd.runtime.files.checkpoints import CheckpointFiles, Verification, read_info
 from zetcd.runtime.files.durable import File
-from zetcd.runtime.files.write_behind import STEP_BYTES_MIN, flush_range
+from zetcd.runtime.files.write_behind import STEP_BYTES_MIN, WriteWindow
 
 _NAME: Final = re.compile(
     re.escape(INCOMING_PREFIX)
@@ -36,6 +36,7 @@ class IncomingCheckpoint:
         self._digest = b""
         self._length = 0
         self._flushed = 0
+        self._window = WriteWindow()
         self._verification: Verification | None = None
         files.filesystem.make_directory(files.directory)
         for found in files.filesystem.list_names(files.directory):
@@ -56,7 +57,7 @@ class IncomingCheckpoint:
         # from the data that is actually on disk.
         self._file.fdatasync()
         self._file.drop_cache()
-        self._length = self._file.size()
+        self._length = self._flushed = self._file.size()
 
     @property
     def held(self) -> PartialCheckpoint:
@@ -80,7 +81,7 @@ class IncomingCheckpoint:
         self._file.pwrite(received.body, received.offset)
         self._length += len(received.body)
         if self._length - self._flushed >= STEP_BYTES_MIN:
-            flush_range(self._file, self._flushed, self._length - self._flushed)
+            self._window.flush(self._file, self._flushed, self._length - self._flushed)
             self._flushed = self._length
 
     def restart(self) -> None:
@@ -89,6 +90,7 @@ class IncomingCheckpoint:
         if self._file_name:
             self._files.filesystem.unlink(self._files.path(self._file_name))
         self._file_name, self._digest, self._length, self._flushed = "", b"", 0, 0
+        self._window = WriteWindow()
 
     def verify(self, digest: bytes) -> bool:
         """Verify the next slice, and return whether the whole file has now been verified.

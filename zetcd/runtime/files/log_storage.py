@@ -257,7 +257,7 @@ class LogStorage:
         is_changed = newest != self._index.hard_state
         if not is_needed and not is_changed:
             return False
-        self._write(append_records(appends, newest if is_changed else None))
+        self._write(draft_batch(append_records(appends, newest if is_changed else None)))
         return True
 
     def sync(self) -> None:
@@ -302,8 +302,7 @@ class LogStorage:
             self._fail(error)
         self.history = state
 
-    def _write(self, records: Sequence[Record]) -> None:
-        draft = draft_batch(records)
+    def _write(self, draft: BatchDraft) -> None:
         if draft.length > BATCH_BYTES_MAX:
             raise InvariantViolation(
                 f"a batch of {draft.length} bytes exceeds the limit of {BATCH_BYTES_MAX} bytes"
@@ -351,16 +350,17 @@ class LogStorage:
         self._extend(self._current_file(), segment, batch)
 
     def _extend(self, file: File, segment: Segment, batch: Batch) -> None:
-        self._pwrite(file, segment.header, batch_bytes(batch, segment.seed), segment.end.offset)
+        padding = self._padding(segment.header, segment.end.offset + batch.header.length)
+        self._pwrite(file, batch_bytes(batch, segment.seed, padding), segment.end.offset)
         segment.end = batch.end
         self.written_bytes += batch.header.length
 
-    def _pwrite(self, file: File, header: SegmentHeader, content: bytes, offset: int) -> None:
-        """Write at the end of a segment's contents."""
-        if self.background is not None:
-            # A spare segment is not cached, and the kernel would read a page from disk before writing a part of it.
-            end = offset + len(content)
-            content += bytes(min(-end % mmap.PAGESIZE, header.segment_bytes - end))
+    def _padding(self, header: SegmentHeader, end: int) -> bytes:
+        # A spare segment is not cached, and the kernel would read a page from disk before writing a part of it.
+        size = min(-end % mmap.PAGESIZE, header.segment_bytes - end)
+        return b"" if self.background is None else bytes(size)
+
+    def _pwrite(self, file: File, content: bytes, offset: int) -> None:
         try:
             file.pwrite(content, offset)
         except OSError as error:
@@ -436,7 +436,7 @@ class LogStorage:
         )
         if size < header.segment_bytes:
             self._file.preallocate(header.segment_bytes)
-        self._pwrite(self._file, header, header.encode(), 0)
+        self._pwrite(self._file, header.encode() + self._padding(header, SEGMENT_HEADER_BYTES), 0)
         segment = Segment(header, header.seed, start_of(header))
         for each in drafts:
             self._write_batch(segment, each)

@@ -27,6 +27,10 @@ STEP_BYTES_MAX: Final = 8 * 1024 * 1024
 _INITIAL_BYTES_PER_SECOND: Final = 4 * 1024 * 1024
 #: Filling is abandoned after this many consecutive writes that were not twice as fast as the log grows.
 _LAGGING_STEPS_MAX: Final = 4
+#: The latency is measured again after steps that do not fit it have taken this long in total.
+_UNEXPECTED_SECONDS_MAX: Final = 0.5
+#: A latency that differs by less than this factor counts as unchanged.
+_LATENCY_TOLERANCE: Final = 1.5
 #: The statfs(2) types of ext4, XFS and overlayfs. Copy-on-write file systems gain nothing from zeros.
 _OVERWRITING_TYPES: Final = (0xEF53, 0x58465342, 0x794C7630)
 #: The fallocate(2) flags FALLOC_FL_KEEP_SIZE and FALLOC_FL_PUNCH_HOLE.
@@ -40,12 +44,25 @@ class FillPacer:
         self._latency = latency
         self._log_bytes_per_second = log_bytes_per_second
         self._lagging_steps = 0
+        self._unexpected_seconds = 0.0
         self.step_bytes = _step_near(latency * _INITIAL_BYTES_PER_SECOND)
 
     @property
     def is_bandwidth_low(self) -> bool:
         """Whether the zeros would take bandwidth that the log needs."""
         return self._lagging_steps >= _LAGGING_STEPS_MAX
+
+    @property
+    def needs_latency(self) -> bool:
+        """Whether to call `record_latency`. The steps alone cannot tell a higher latency from a lower bandwidth."""
+        return self._unexpected_seconds >= _UNEXPECTED_SECONDS_MAX
+
+    def record_latency(self, latency: float) -> None:
+        """Record a new measurement, and start over if the disk has changed."""
+        self._unexpected_seconds, latency = 0.0, max(latency, SLOW_SECONDS)
+        if not 1 / _LATENCY_TOLERANCE < latency / self._latency < _LATENCY_TOLERANCE:
+            self._latency, self._lagging_steps = latency, 0
+            self.step_bytes = _step_near(latency * _INITIAL_BYTES_PER_SECOND)
 
     def record_write(self, seconds: float) -> float:
         """Record the duration of one step, and return how long to leave the disk to the log."""
@@ -54,6 +71,8 @@ class FillPacer:
             self.step_bytes = _step_near(size * 2)
         elif transfer_seconds > self._latency:
             self.step_bytes = _step_near(size / 2)
+        if not self._latency / 2 <= seconds <= 2 * self._latency:
+            self._unexpected_seconds += seconds
         is_lagging = self.step_bytes <= size < 2 * self._log_bytes_per_second * seconds
         self._lagging_steps = self._lagging_steps + 1 if is_lagging else 0
         return min(transfer_seconds, 4 * self._latency)
@@ -106,9 +125,13 @@ def create_reserve(path: str, size: int, stop: threading.Event) -> bool:
 def measure_latency(path: str, stop: threading.Event) -> float:
     """Return the disk's latency, measured by overwriting the first page of a file of zeros."""
     with _open_direct(path) as descriptor:
-        latency = _latency(descriptor, stop, is_synced=False)
-        # A disk with a write cache is slow only when the cache is flushed.
-        return latency if latency >= SLOW_SECONDS else _latency(descriptor, stop, is_synced=True)
+        return _measure(descriptor, stop)
+
+
+def _measure(descriptor: int, stop: threading.Event) -> float:
+    latency = _latency(descriptor, stop, is_synced=False)
+    # A disk with a write cache is slow only when the cache is flushed.
+    return latency if latency >= SLOW_SECONDS else _latency(descriptor, stop, is_synced=True)
 
 
 @contextmanager
@@ -127,6 +150,9 @@ def _fill(descriptor: int, size: int, pace: FillPacer, stop: threading.Event) ->
         began = time.monotonic()
         filled += _write_zeros(descriptor, min(pace.step_bytes, size - filled), filled)
         pause = pace.record_write(time.monotonic() - began)
+        if filled < size and pace.needs_latency:
+            pace.record_latency(_measure(descriptor, stop))
+            pause = 0.0  # The measurement has left the disk to the log.
     return filled
 
 

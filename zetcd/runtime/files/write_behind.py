@@ -7,6 +7,9 @@ fdatasync.
 from __future__ import annotations
 
 import contextlib
+import time
+from collections import deque
+from collections.abc import Callable
 from pathlib import Path
 from typing import Final
 
@@ -21,14 +24,71 @@ SWEEP_SECONDS: Final = 4.0
 SWEEP_STEPS: Final = 160
 #: How much of a large file may be in the disk's queue, where the log's next sync has to wait behind it.
 QUEUED_BYTES_MAX: Final = 2 * 1024 * 1024
+#: How much more may be in transit on a disk with high latency. The log waits behind it only if the bandwidth drops.
+TRANSIT_BYTES_MAX: Final = 16 * 1024 * 1024
+#: The largest range that `WriteWindow` submits or waits for at a time.
+_RANGE_BYTES_MAX: Final = QUEUED_BYTES_MAX // 2
+#: The latency is measured each time that the writer has waited for this long, plus this many latencies.
+_MEASURE_SECONDS: Final = 0.4
+_MEASURE_LATENCIES: Final = 30
+#: A measurement takes the fastest of this many writes, so that a stall is not mistaken for latency.
+_PROBES_COUNT: Final = 2
 #: The SYNC_FILE_RANGE_WRITE flag. It does not wait for the disk or hide errors from a later fsync.
 _START_WRITING: Final = 2
 
 
-def flush_range(file: File, offset: int, size: int) -> None:
-    """Start writing the next range of a large file, as soon as the disk has nearly caught up with the earlier ones."""
-    file.wait_for_writeback(offset - QUEUED_BYTES_MAX)
-    file.drop_cache(offset, size)
+class WriteWindow:
+    """Submits the ranges of a large file for writeback, and waits while too many of them are outstanding.
+
+    The bytes that the disk completes within one latency are in transit, and delay nobody. The window has room for
+    those, and for `QUEUED_BYTES_MAX` more. It therefore grows until the disk's bandwidth is used.
+    """
+
+    def __init__(self, now: Callable[[], float] = time.monotonic) -> None:
+        self._now = now
+        #: The end offset and size of each outstanding range.
+        self._outstanding: deque[tuple[int, int]] = deque()
+        #: The completion time and size of the most recent ranges.
+        self._completed: deque[tuple[float, int]] = deque(maxlen=64)
+        #: The duration and size of each range that was written alone during the current measurement.
+        self._probes: list[tuple[float, int]] = []
+        self._latency, self._probe_bytes = 0.0, 0
+        self._waited_seconds = 0.0
+
+    def flush(self, file: File, offset: int, size: int) -> None:
+        """Start writing the next ``size`` bytes of the file, as soon as the window has room for them."""
+        count = -(-size // _RANGE_BYTES_MAX)
+        for part in range(count):
+            self._submit(file, offset + size * part // count, offset + size * (part + 1) // count)
+
+    def _submit(self, file: File, start: int, end: int) -> None:
+        is_probe = self._waited_seconds > _MEASURE_SECONDS + _MEASURE_LATENCIES * self._latency
+        while self._outstanding and (is_probe or self._is_full()):
+            self._await_oldest(file)
+        file.drop_cache(start, end - start)
+        self._outstanding.append((end, end - start))
+        if is_probe:
+            self._probes.append((self._await_oldest(file), end - start))
+        if len(self._probes) == _PROBES_COUNT:
+            self._latency, self._probe_bytes = min(self._probes)
+            self._probes, self._waited_seconds = [], 0.0
+
+    def _is_full(self) -> bool:
+        since = self._now() - self._latency
+        # The measured latency includes the time to transfer the probe itself.
+        transit = sum(size for at, size in self._completed if at > since) - self._probe_bytes
+        queued = sum(size for _, size in self._outstanding) - min(
+            max(0, transit), TRANSIT_BYTES_MAX
+        )
+        return queued > QUEUED_BYTES_MAX
+
+    def _await_oldest(self, file: File) -> float:
+        (end, size), began = self._outstanding.popleft(), self._now()
+        file.wait_for_writeback(end)
+        ended = self._now()
+        self._completed.append((ended, size))
+        self._waited_seconds += ended - began
+        return ended - began
 
 
 class WriteBehind:
@@ -36,6 +96,7 @@ class WriteBehind:
 
     def __init__(self, file: File, bytes_per_second: int, now: float) -> None:
         self._file = file
+        self._window = WriteWindow()
         self._bytes_per_second = bytes_per_second
         #: The number of bytes submitted for writeback so far.
         self.submitted_bytes = 0
@@ -50,7 +111,7 @@ class WriteBehind:
             if is_urgent:
                 self._file.drop_cache(self.submitted_bytes, size)
             else:
-                flush_range(self._file, self.submitted_bytes, size)
+                self._window.flush(self._file, self.submitted_bytes, size)
             self.submitted_bytes += size
             self._submitted_at = now
 

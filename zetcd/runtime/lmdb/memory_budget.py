@@ -10,6 +10,7 @@ that reserve, because moving it to disk would free almost nothing.
 
 from __future__ import annotations
 
+from dataclasses import replace
 from typing import Final, NamedTuple
 
 from zetcd.config import Config
@@ -23,6 +24,9 @@ _SMALL_STORE_SHARE: Final = 8
 _DELETE_GROWTH: Final = 6
 #: The memory that a busy member's processes need in addition to the raft actor's backlog.
 _PROCESSES_BYTES: Final = 256 * MIB
+#: A member with less memory than this passes at most `SMALL_BATCH_BYTES` to its wal and apply actors at a time.
+_SMALL_MEMORY_BYTES: Final = 768 * MIB
+SMALL_BATCH_BYTES: Final = 8 * MIB
 
 
 class MemoryBudget(NamedTuple):
@@ -65,6 +69,29 @@ def catch_up_bytes(config: Config) -> int:
 def _backlog_bytes(config: Config) -> int:
     raft = config.raft
     return 2 * raft.unstable_bytes_max + max(raft.log_tail_bytes_max, 2 * raft.inflight_bytes_max)
+
+
+def fit_batches(config: Config, limit_bytes: int) -> Config:
+    """Return ``config`` with smaller batches if the memory limit is small.
+
+    The wal and apply actors each hold several copies of the entries that they work on. Other members keep their large
+    batches, because a slow disk writes only one batch per sync.
+    """
+    if limit_bytes >= _SMALL_MEMORY_BYTES:
+        return config
+    raft, wal = config.raft, config.wal
+    applying = min(raft.applying_bytes_max, max(raft.apply_bytes_max, SMALL_BATCH_BYTES))
+    return replace(
+        config,
+        raft=replace(raft, applying_bytes_max=applying),
+        wal=replace(wal, batch_bytes_max=min(wal.batch_bytes_max, SMALL_BATCH_BYTES)),
+    )
+
+
+def wal_window_bytes(config: Config) -> int:
+    """Return how much of its backlog the raft actor copies to the wal actor, which needs two batches at most."""
+    batch = max(config.wal.batch_bytes_max, SMALL_BATCH_BYTES)
+    return min(config.raft.unstable_bytes_max // 2, 2 * batch)
 
 
 def usable_space(tmpfs_bytes: int, index_bytes: int) -> int:

@@ -3,7 +3,9 @@
 from __future__ import annotations
 
 import errno
+import tracemalloc
 from collections.abc import Callable
+from contextlib import closing
 
 import psutil
 import pytest
@@ -24,6 +26,7 @@ from zetcd.messages.raft import (
 from zetcd.messages.storage import StorageAppend, TermRun
 from zetcd.runtime.files import log_storage
 from zetcd.runtime.files.durable import OSFileSystem
+from zetcd.runtime.files.log_background import LogBackground
 from zetcd.runtime.files.log_scan import segment_names
 from zetcd.runtime.files.log_storage import LogOptions, LogStorage, open_log
 
@@ -398,6 +401,7 @@ def test_a_log_that_a_snapshot_replaced_opens_whatever_was_released_of_it(
     assert len(segments(disk)) < len(first_indexes)
 
 
+@pytest.mark.slow
 @given(st.data())
 @settings(max_examples=200)
 def test_a_log_that_is_opened_again_says_the_same(data: st.DataObject) -> None:
@@ -746,3 +750,18 @@ def test_a_failed_write_of_zeros_is_a_failed_disk(disk: MemoryFileSystem) -> Non
     disk.before_call = None
     with pytest.raises(DiskFailed, match="an earlier failure"):
         storage.append([appended(1, 1)])
+
+
+def test_writing_a_batch_holds_two_copies_of_its_entries(tmp_path) -> None:
+    size, directory = 1 << 20, str(tmp_path)
+    appends = [appended(index, index, data=b"x" * (size // 8)) for index in range(1, 9)]
+    with closing(open_log(OSFileSystem(), directory, options(segment_bytes=2 * size))) as storage:
+        storage.background = LogBackground(directory, 2 * size)
+        tracemalloc.start()
+        try:
+            storage.append(appends)
+            _, peak = tracemalloc.get_traced_memory()
+        finally:
+            tracemalloc.stop()
+    # The encoder reserves half as much again for its copy.
+    assert peak < 3 * size

@@ -8,13 +8,17 @@ from pathlib import Path
 import pytest
 
 from tests.doubles.files import MemoryFileSystem
+from zetcd.config.sections import MIB
 from zetcd.runtime.files.write_behind import (
+    QUEUED_BYTES_MAX,
     STEP_BYTES_MAX,
     STEP_BYTES_MIN,
     SWEEP_SECONDS,
     SWEEP_STEPS,
+    TRANSIT_BYTES_MAX,
     Sweep,
     WriteBehind,
+    WriteWindow,
 )
 
 
@@ -41,7 +45,8 @@ def test_it_keeps_to_its_rate() -> None:
 
 
 def test_a_long_rest_is_not_made_up_for_at_once() -> None:
-    assert handed_at([100.0, 100.0], 2 * STEP_BYTES_MAX) == ([STEP_BYTES_MAX] * 2, 1)
+    # The single step is submitted as four ranges.
+    assert handed_at([100.0, 100.0], 2 * STEP_BYTES_MAX) == ([STEP_BYTES_MAX] * 2, 4)
 
 
 def test_it_stays_behind_the_writer() -> None:
@@ -79,3 +84,67 @@ def test_only_a_changed_file_is_passed_over_again_and_not_too_soon(tmp_path: Pat
     os.utime(file, ns=(1, 1))
     assert steps_of_a_pass(sweep, 21.0) == 0
     assert steps_of_a_pass(sweep, 30.0) == 1
+
+
+class ModelDisk:
+    """A disk that transfers one request at a time, and completes each one a fixed latency later."""
+
+    def __init__(self, latency: float, bandwidth: float) -> None:
+        self.latency, self.bandwidth = latency, bandwidth
+        self.now = self.free_at = 0.0
+        self.size = 0
+        self.completions: dict[int, float] = {}
+        #: For each request, the number of bytes behind which a sync of the log would have waited.
+        self.queued: list[float] = []
+        self.window = WriteWindow(lambda: self.now)
+
+    def drop_cache(self, offset: int, size: int) -> None:
+        assert offset == self.size
+        self.size += size
+        self.free_at = max(self.free_at, self.now) + size / self.bandwidth
+        self.completions[self.size] = self.free_at + self.latency
+        self.queued.append((self.free_at - self.now) * self.bandwidth)
+
+    def wait_for_writeback(self, end: int) -> None:
+        self.now = max(self.now, self.completions[end])
+
+    def write(self, mib: int, step: int = MIB) -> float:
+        """Continue the file, and return how long that took."""
+        began, self.queued = self.now, []
+        for _ in range(mib * MIB // step):
+            self.window.flush(self, self.size, step)
+        return self.now - began
+
+
+@pytest.mark.parametrize("step", [STEP_BYTES_MIN, MIB + 1, STEP_BYTES_MAX])
+def test_high_latency_does_not_limit_a_file_to_one_queue_per_round_trip(step) -> None:
+    assert ModelDisk(0.5, 500e6).write(160, step) < 0.5 * 160 / 6
+
+
+@pytest.mark.parametrize("latency", [0.002, 0.1, 1.0])
+def test_the_queue_stays_short_if_bandwidth_is_the_limit(latency) -> None:
+    disk = ModelDisk(latency, 10e6)
+    disk.write(300)
+    assert max(disk.queued) <= QUEUED_BYTES_MAX + 2 * MIB
+
+
+def test_the_window_follows_a_disk_that_changes() -> None:
+    disk = ModelDisk(0.001, 500e6)
+    disk.write(300)
+    disk.latency = 0.5
+    assert disk.write(160) < 0.5 * 160 / 6
+    disk.latency, disk.bandwidth = 0.002, 10e6
+    disk.write(160)
+    assert max(disk.queued) <= TRANSIT_BYTES_MAX + QUEUED_BYTES_MAX + 2 * MIB
+    disk.write(50)
+    assert max(disk.queued) <= QUEUED_BYTES_MAX + 2 * MIB
+
+
+def test_a_stall_is_not_mistaken_for_latency() -> None:
+    for before in range(15):
+        disk = ModelDisk(0.002, 10e6)
+        disk.write(before)
+        disk.free_at += 30
+        disk.write(5)
+        disk.write(40)
+        assert max(disk.queued) <= QUEUED_BYTES_MAX + 2 * MIB

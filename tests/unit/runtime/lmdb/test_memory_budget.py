@@ -2,8 +2,9 @@
 
 import pytest
 
-from zetcd.config.sections import MIB
-from zetcd.runtime.lmdb.memory_budget import budget_of, usable_space
+from zetcd.config import Config
+from zetcd.config.sections import MIB, RaftConfig, WalConfig
+from zetcd.runtime.lmdb.memory_budget import budget_of, fit_batches, usable_space, wal_window_bytes
 
 
 def budget(free, tmpfs=1 << 20):
@@ -41,3 +42,15 @@ def test_a_copy_that_is_alone_has_the_whole_budget_and_a_second_one_needs_room_t
     assert not found.fits_copy(501 * MIB, 0)
     assert found.fits_copy(300 * MIB, 300 * MIB)
     assert not found.fits_copy(350 * MIB, 350 * MIB)
+
+
+@pytest.mark.parametrize(("limit", "batch", "window"), [(256, 8, 16), (767, 8, 16), (768, 32, 32)])
+def test_batches_shrink_only_under_a_small_limit(limit, batch, window):
+    config = fit_batches(Config(), limit * MIB)
+    assert config.wal.batch_bytes_max == config.raft.applying_bytes_max == batch * MIB
+    assert wal_window_bytes(config) == window * MIB
+
+
+def test_a_small_limit_keeps_a_smaller_batch_and_room_for_one_transaction():
+    config = Config(raft=RaftConfig(apply_bytes_max=32 * MIB), wal=WalConfig(batch_bytes_max=MIB))
+    assert fit_batches(config, 512 * MIB) == config
