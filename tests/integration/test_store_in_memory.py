@@ -18,6 +18,7 @@ import pytest
 from tests.integration.checkpointing import fact, frequent
 from tests.integration.cluster import PATIENCE_SECONDS, Cluster, Node, wait_until
 from tests.integration.devices import DeviceCluster, member_device, require_devices
+from tests.integration.slow_watchers import KEY, GrpcWatcher, JsonWatcher, NativeWatcher, read_all
 from tests.integration.stores import store_home
 from tests.moving_store import moving_store
 from tests.robustness.faults.mounts import Tmpfs, mount_missing
@@ -88,8 +89,8 @@ class Cgroup:
 
 @contextlib.contextmanager
 def under_limit(cluster: Cluster, limit_bytes: int) -> Iterator[tuple[Node, Cgroup]]:
-    """Run the only member of a cluster under a memory limit."""
-    (node,), group = cluster.nodes, Cgroup()
+    """Run a cluster whose first member is under a memory limit."""
+    (node, *others), group = cluster.nodes, Cgroup()
     with contextlib.ExitStack() as stack:
         try:
             group.path.mkdir()
@@ -101,6 +102,8 @@ def under_limit(cluster: Cluster, limit_bytes: int) -> Iterator[tuple[Node, Cgro
             stack.push(cluster)
         node.start()
         group.add(node.process.pid)
+        for other in others:
+            other.start()
         wait_until(lambda: node.is_serving() and place(node) == "memory", "it serves from memory")
         node.wait_settled()
         yield node, group
@@ -255,6 +258,39 @@ def test_a_small_store_leaves_room_for_lists_and_a_backlog(
         assert not group.has_killed()
 
 
+@pytest.fixture
+def device(tmp_path: Path):
+    require_devices()
+    with member_device(tmp_path, "ext4") as mounted:
+        yield mounted
+
+
+def test_a_follower_with_the_minimum_of_memory_survives_three_stalls(tmp_path, device) -> None:
+    cluster = Cluster(tmp_path, 3, "election-timeout = 5000")
+    (device.path / "data").mkdir(mode=0o700)
+    cluster.nodes[0].data_dir.symlink_to(device.path / "data")
+    leader, content = cluster.nodes[1], value(0)
+    with under_limit(cluster, 512 * MIB) as (node, group), client_of(leader) as client:
+        cluster.wait_serving()
+        cluster.move_leader(leader)
+        fill(client, range(24))
+        for _ in range(3):
+            device.freeze()
+            try:
+                # This is more than the leader sends to a follower that acknowledges nothing.
+                for _ in range(45):
+                    puts = [client.put(b"backlog", content) for _ in range(3)]
+                    client.compact(puts[-1].header.revision)
+            finally:
+                device.heal()
+            last = fact(leader, "wal-0", "last_index")
+            wait_until(
+                lambda last=last: node.is_serving() and fact(node, "wal-0", "last_index") >= last,
+                "the follower has written its backlog",
+            )
+            assert not group.has_killed()
+
+
 def test_a_store_that_outgrows_a_memory_limit_moves_to_the_disk(limited) -> None:
     node, group = limited
     before = node.actors()
@@ -271,6 +307,23 @@ def test_a_store_that_outgrows_a_memory_limit_moves_to_the_disk(limited) -> None
         assert_filled(client, 2)
     assert node.actors() == before
     assert not group.has_killed()
+
+
+def test_the_minimum_of_memory_holds_while_watchers_do_not_read(tmp_path: Path) -> None:
+    cluster = Cluster(tmp_path, 1, '[gateway]\nping-interval = "60s"')
+    with under_limit(cluster, 512 * MIB) as (node, group), contextlib.ExitStack() as stack:
+        before, url = node.actors(), f"http://{node.host}:{node.client_port}"
+        with client_of(node) as client:
+            revisions = [client.put(KEY, bytes(50_000)).header.revision for _ in range(50)]
+        kinds = [(GrpcWatcher, url), (JsonWatcher, url), (NativeWatcher, node.endpoint)]
+        watchers = [kind(address, revisions[0]) for kind, address in kinds * 150]
+        for each in watchers:
+            stack.enter_context(each.socket)
+        # The last watchers pass all the others. Those in the middle have waited, and have lost nothing.
+        read_all(watchers[-3:], revisions)
+        read_all(watchers[:-3:50], revisions)
+        assert node.actors() == before
+        assert not group.has_killed()
 
 
 def test_an_idle_store_gives_way_to_a_process_that_needs_the_memory(limited) -> None:

@@ -36,6 +36,7 @@ from zetcd.errors import InvariantViolation
 from zetcd.gateway.etcd import EtcdGateway
 from zetcd.gateway.etcd.gateway import message_bytes_max, transport_options
 from zetcd.gateway.pending import Credentials
+from zetcd.gateway.transport.full_socket import unsent_bytes
 from zetcd.gateway.transport.grpc import TransportOptions
 from zetcd.gateway.transport.grpc.connection import connection_of
 from zetcd.gateway.transport.grpc.options import UNLIMITED_STREAMS
@@ -102,6 +103,19 @@ class EtcdGatewayActor(GatewayActor[EtcdGateway]):
         if token >= HTTP_TOKENS:
             return "http", self._http_server.remote_of(core.http.connection_of(token))
         return "grpc", self._server.remote_of(connection_of(token))
+
+    def unsent_bytes(self, token: int) -> int:
+        found = self._socket_of(token)
+        return 0 if found is None else unsent_bytes(found)
+
+    def disconnect(self, token: int) -> None:
+        if (found := self._socket_of(token)) is not None:
+            found.abort()
+
+    def _socket_of(self, token: int) -> asyncio.Transport | None:
+        if token >= HTTP_TOKENS:
+            return self._http_server.socket_by_number(self._core.http.connection_of(token))
+        return self._server.socket_of(token)
 
     def listener_problem(self) -> str:
         # A store that is being repaired has no role record, which makes the cluster look like a primary. Trust the role
@@ -179,6 +193,7 @@ class EtcdGatewayActor(GatewayActor[EtcdGateway]):
             defects=defects,
             on_accept=self._on_accept,
         )
+        self._core.attach_sockets(self)
         if take_over is not None:
             self._server.serve_requests(take_over)
         self._etcd_listeners = EtcdListeners(self._config, listeners, self._server, http)
@@ -400,7 +415,7 @@ def build(setting: ActorContext) -> tuple[Actor, Sequence[Pollable]]:
     config, mailbox = setting.config, setting.mailbox
     listeners = bound_listeners(config)
     options = replace(
-        gateway_options(config, mailbox.address, mailbox.incarnation),
+        gateway_options(config, mailbox.address, mailbox.incarnation, Memory().limit_bytes()),
         server_version=API_VERSION,
         free_bytes=Memory().free_bytes(0) // config.gateway.etcd_processes,
     )

@@ -25,6 +25,7 @@ from zetcd.messages.node import Shutdown
 from zetcd.runtime.client_socket import ClientSocket, SendResult, ZmqClientSocket
 from zetcd.runtime.files.background import poll_in_background
 from zetcd.runtime.native_keys import NativeKeys, native_keys
+from zetcd.runtime.processes.memory import Memory
 from zetcd.runtime.sockets.inlet import Pollable, Waiter
 from zetcd.telemetry import log as telemetry
 
@@ -185,7 +186,7 @@ def build(setting: ActorContext) -> tuple[Actor, Sequence[Pollable]]:
         if error.errno == zmq.EADDRINUSE:
             raise PortInUse(f"listen-native-client-urls {' or '.join(urls)}") from error
         raise
-    options = gateway_options(config, address, mailbox.incarnation)
+    options = gateway_options(config, address, mailbox.incarnation, Memory().limit_bytes())
     core = NativeGateway(options, setting.clock.now())
     doors = [] if socket.zap_handler is None else [socket.zap_handler]
     return NativeGatewayActor(setting, core, socket, keys), [socket, socket.connections, *doors]

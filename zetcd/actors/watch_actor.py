@@ -9,6 +9,7 @@ resulting deliveries to the gateways, and closes any open read transaction.
 
 from __future__ import annotations
 
+import sys
 from collections import deque
 from collections.abc import Callable, Sequence
 from pathlib import Path
@@ -22,6 +23,7 @@ from zetcd.common.keys.encryption import read_keys
 from zetcd.config import Config
 from zetcd.core.mvcc.backend import Backend
 from zetcd.core.watch import Delivery, Hub, WatchOptions
+from zetcd.core.watch.budget import LEVELS
 from zetcd.core.watch.positions import PositionReports
 from zetcd.errors import NotCapable, RequestTooManyRequests
 from zetcd.messages.base import Message
@@ -42,9 +44,11 @@ from zetcd.messages.node import (
     WatchRegister,
     WatchSessionClosed,
 )
+from zetcd.messages.watch_feed import WatchRead
 from zetcd.runtime.clock import Clock
 from zetcd.runtime.lmdb.backend import LmdbBackend
 from zetcd.runtime.mailbox import Address, Mailbox
+from zetcd.runtime.processes.memory import Memory
 from zetcd.runtime.sockets.inlet import Pollable
 from zetcd.telemetry.metrics import sample
 
@@ -59,6 +63,7 @@ _Inbox = (
     | WatchRegister
     | WatchSessionClosed
     | WatchConsumed
+    | WatchRead
 )
 #: The decoder for the messages that this actor can receive.
 INBOX: Final = UnionDecoder(_Inbox)
@@ -76,9 +81,10 @@ def neighbours(config: Config, _instance: int) -> tuple[Address, ...]:
     return (SUPERVISOR, RAFT, APPLY, *gateway_addresses(config))
 
 
-def watch_options(config: Config) -> WatchOptions:
-    """Build the watch hub's options from the configuration."""
+def watch_options(config: Config, memory_bytes: int = sys.maxsize) -> WatchOptions:
+    """Build the watch hub's options from the configuration and the member's memory."""
     watch = config.watch
+    held_bytes_max = min(watch.queue_bytes_max, memory_bytes // 16)
     return WatchOptions(
         progress_interval=config.watch_progress_notify_interval,
         # As in etcd, this is the request size limit plus 512 KiB for gRPC overhead.
@@ -88,8 +94,8 @@ def watch_options(config: Config) -> WatchOptions:
         sync_revisions_max=watch.sync_revisions_max,
         catch_up_retry_interval=watch.sync_interval,
         victim_retry_interval=watch.victim_retry_interval,
-        victim_bytes_max=watch.queue_bytes_max,
-        collected_bytes_max=watch.queue_bytes_max,
+        victim_bytes_max=held_bytes_max,
+        collected_bytes_max=held_bytes_max,
         queue_bytes_max=watch.queue_bytes_max,
         credit_messages_max=watch.credit_messages_max,
         credit_bytes_max=watch.credit_bytes_max,
@@ -224,7 +230,8 @@ class WatchActor(Actor):
     def _step(self, sender: Address, message: Message, now: float) -> None:
         # The inbox does not decode any other types, and the base class has already handled `Hello` and `Shutdown`.
         assert isinstance(
-            message, EventBatch | LeaderInfo | WatchForward | WatchRegister | WatchSessionClosed
+            message,
+            EventBatch | LeaderInfo | WatchForward | WatchRegister | WatchSessionClosed | WatchRead,
         )
         self._hub.step(message, gateway=self._number(sender), now=now)
 
@@ -269,7 +276,10 @@ class WatchActor(Actor):
                     del self._refused[number]
             backlog_bytes = self.mailbox.backlog(address) * options.delivery_bytes_max
             waiting_bytes = max(backlog_bytes, self._unconsumed.get(number, 0))
-            free_bytes = 0 if number in self._refused else options.queue_bytes_max - waiting_bytes
+            # Responses in the pipe count as unread, but must not crowd the budget by themselves.
+            level_bytes = self._hub.gateway(number).budget.bytes_max // LEVELS
+            bytes_max = min(options.queue_bytes_max, level_bytes or sys.maxsize)
+            free_bytes = 0 if number in self._refused else bytes_max - waiting_bytes
             self._hub.set_capacity(number, free_bytes)
             self._hub.gateway(number).paces_fragments = address.role is ActorRole.ETCD_GATEWAY
 
@@ -308,7 +318,7 @@ def build(setting: ActorContext) -> tuple[Actor, Sequence[Pollable]]:
     actor = WatchActor(
         setting.mailbox,
         setting.clock,
-        options=watch_options(config),
+        options=watch_options(config, Memory().limit_bytes()),
         rng=Random(),  # noqa: S311 - spreads progress notifications, protects no secret
         open_store=open_store,
         close_store=close_store,

@@ -69,6 +69,8 @@ class GatewayOptions:
     encode_key: Callable[[KeyValue], bytes] | None = None
     #: This gateway's share of the memory that was free when it started. It limits the buffer for large lists.
     free_bytes: int = 0
+    #: The memory for watch responses that clients have not read yet, or 0 if the member has plenty.
+    watch_budget_bytes: int = 0
 
     @property
     def origin(self) -> Origin:

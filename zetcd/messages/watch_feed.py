@@ -94,6 +94,15 @@ class WatchConsumed(Message, frozen=True, tag=194):
     body_bytes: int
 
 
+class WatchRead(Message, frozen=True, tag=372):
+    """gateway → watch, only on a member with little memory: reports which responses have left that memory."""
+
+    #: The gateway's budget for unread responses.
+    budget_bytes: int
+    #: Pairs of a session id and the number of response body bytes that its client has read since the last report.
+    sessions: tuple[tuple[int, int], ...] = ()
+
+
 class WatchDelivery(Message, frozen=True, tag=193):
     """watch → gateway: delivers encoded `WatchResponse` bodies for a single client, in order."""
 

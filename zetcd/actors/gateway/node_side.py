@@ -8,6 +8,7 @@ while the gateway is responding to clients.
 from __future__ import annotations
 
 import random
+import sys
 import time
 from collections.abc import Callable, Iterator
 from pathlib import Path
@@ -37,6 +38,7 @@ from zetcd.actors.state_text import facts_of
 from zetcd.common.keys.encryption import read_keys
 from zetcd.config import Config
 from zetcd.core.membership import is_started
+from zetcd.core.watch.budget import LEVELS, budget_bytes
 from zetcd.errors import NotCapable
 from zetcd.gateway.audit.audit import Audit
 from zetcd.gateway.audit.backlog import AuditBacklog
@@ -200,8 +202,11 @@ def neighbours(config: Config, _instance: int) -> tuple[Address, ...]:
     return (SUPERVISOR, RAFT, APPLY, WATCH, SNAPSHOT, PASSWORD, *audit)
 
 
-def gateway_options(config: Config, address: Address, incarnation: int) -> GatewayOptions:
-    """Build the gateway core's options from the configuration."""
+def gateway_options(
+    config: Config, address: Address, incarnation: int, memory_bytes: int = sys.maxsize
+) -> GatewayOptions:
+    """Build the gateway core's options from the configuration and the member's memory."""
+    gateways_count = config.gateway.native_processes + config.gateway.etcd_processes
     return GatewayOptions(
         cluster_id=config.cluster_id(),
         node_id=config.member_id(),
@@ -225,6 +230,7 @@ def gateway_options(config: Config, address: Address, incarnation: int) -> Gatew
         audit=audit_of(config),
         password_length_min=config.password_length_min,
         defects=logged_defects(),
+        watch_budget_bytes=budget_bytes(memory_bytes, gateways_count),
     )
 
 
@@ -277,6 +283,8 @@ class GatewayActor(Actor, Generic[G]):
         self._consumed_bytes = 0
         #: An acknowledgment is due once this many bytes have been received.
         self._consumed_bytes_max = config.watch.queue_bytes_max // 8
+        if level_bytes := core.watches.unread.budget.bytes_max // LEVELS:
+            self._consumed_bytes_max = min(self._consumed_bytes_max, level_bytes // 8)
         self._pacing = Pacing()
         #: The generator that builds the current traffic report in slices, or None if no report is in progress.
         self._traffic_report: Iterator[GatewayTraffic | None] | None = None
@@ -515,7 +523,7 @@ class GatewayActor(Actor, Generic[G]):
         """Return the number of seconds until the core or this actor has work to do."""
         if self._traffic_report is not None:
             return 0.0
-        wake_at = min(self._core.wake_at(), self._open_store_at)
+        wake_at = min(self._core.wake_at(), self._core.watches.check_at(), self._open_store_at)
         if self.is_draining:
             wake_at = min(wake_at, self._stop_at, now + _DRAIN_CHECK_SECONDS)
         if self._consumed_bytes >= self._consumed_bytes_max or not self._core.watches.has_capacity:

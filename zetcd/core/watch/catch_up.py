@@ -25,6 +25,8 @@ if TYPE_CHECKING:
 
 #: The maximum number of watchers examined per round, as a multiple of the number that can be selected.
 SCAN_FACTOR = 4
+#: While responses are shortened, a round reads this many times their size, because not every event matches.
+_READ_FACTOR = 8
 
 
 def catch_up(hub: Hub, now: float) -> None:
@@ -44,7 +46,7 @@ def catch_up(hub: Hub, now: float) -> None:
         if watcher.is_in_stream:
             hub.assign_group(watcher)
     for stream in streams:
-        if stream.unsynced and stream.can_send_events():
+        if stream.unsynced and stream.can_catch_up():
             hub.runnable[stream] = None
 
 
@@ -59,7 +61,7 @@ def _choose(hub: Hub) -> tuple[list[Watcher], list[Stream]]:
         if len(window.chosen) >= watchers_max:
             break
         del hub.runnable[stream]
-        taken = _choose_from_stream(stream, window, quantum) if stream.can_send_events() else 0
+        taken = _choose_from_stream(stream, window, quantum) if stream.can_catch_up() else 0
         (served if taken else passed_over).append(stream)
     # Queue the skipped streams ahead of the ones just served, so that a skipped stream determines the next window.
     return window.chosen, passed_over + served
@@ -111,7 +113,9 @@ class _Window:
 
 def _serve(hub: Hub, chosen: list[Watcher], first: Revision) -> None:
     """Read one window of revisions, and collect each chosen watcher's matching events."""
-    revisions, reached = _read(hub, first)
+    share_bytes = min([watcher.stream.session.gateway.share_bytes() for watcher in chosen])
+    bytes_max = min(hub.options.sync_bytes_max, max(1, share_bytes // 2))
+    revisions, reached = _read(hub, first, _READ_FACTOR * bytes_max)
     if reached < first:
         for watcher in chosen:
             if watcher.next_revision == first and watcher.is_in_stream:
@@ -130,7 +134,7 @@ def _serve(hub: Hub, chosen: list[Watcher], first: Revision) -> None:
         hub.history,
         raft_term=hub.raft_term,
         complete_revision=reached,
-        chunk_bytes_max=hub.options.sync_bytes_max,
+        chunk_bytes_max=bytes_max,
         fragment_bytes=hub.options.fragment_bytes,
         free_bytes=hub.options.response_bytes_max,
     )
@@ -144,7 +148,7 @@ def _serve(hub: Hub, chosen: list[Watcher], first: Revision) -> None:
         for watcher in span.watchers:
             had_all_room = composer.is_unused
             chunks = span_composer.chunks(watcher)
-            if not collect(hub, watcher, chunks):
+            if not collect(hub, watcher, chunks, bytes_max):
                 stopped[watcher] = watcher.next_revision
             elif span_composer.stopped_at:
                 stopped[watcher] = span_composer.stopped_at
@@ -158,7 +162,7 @@ def _serve(hub: Hub, chosen: list[Watcher], first: Revision) -> None:
             hub.large.begin(watcher)
 
 
-def _read(hub: Hub, first: Revision) -> tuple[list[RevisionEvents], Revision]:
+def _read(hub: Hub, first: Revision, bytes_max: int) -> tuple[list[RevisionEvents], Revision]:
     """Read one round's revisions, starting at ``first``. Return them along with the last revision covered.
 
     Reading stops before a revision that is too large to read at once.
@@ -172,6 +176,6 @@ def _read(hub: Hub, first: Revision) -> tuple[list[RevisionEvents], Revision]:
             return revisions, item.revision - 1
         revisions.append(item)
         size += revision_bytes(item)
-        if size >= options.sync_bytes_max:
+        if size >= min(bytes_max, options.sync_bytes_max):
             return revisions, item.revision
     return revisions, last

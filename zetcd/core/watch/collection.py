@@ -23,7 +23,15 @@ if TYPE_CHECKING:
 class Collection:
     """The unsent events of one watcher, from ``first_revision`` up to the watcher's position."""
 
-    __slots__ = ("chunks", "first_revision", "last_revision", "memory", "revisions_count", "size")
+    __slots__ = (
+        "bytes_max",
+        "chunks",
+        "first_revision",
+        "last_revision",
+        "memory",
+        "revisions_count",
+        "size",
+    )
 
     def __init__(self, first_revision: Revision, last_revision: Revision) -> None:
         self.first_revision = first_revision
@@ -32,13 +40,16 @@ class Collection:
         self.chunks: list[Chunk] = []
         self.revisions_count = 0
         self.size = 0
+        #: The largest response size that any of its rounds aimed for.
+        self.bytes_max = 0
         #: The bytes that count toward `WatchOptions.collected_bytes_max`.
         self.memory = 0
 
 
-def collect(hub: Hub, watcher: Watcher, chunks: tuple[Chunk, ...]) -> bool:
+def collect(hub: Hub, watcher: Watcher, chunks: tuple[Chunk, ...], bytes_max: int = 0) -> bool:
     """Advance a watcher past ``chunks``, and send each response that fills up. Return False if one is blocked."""
-    revisions_max, bytes_max = hub.options.sync_revisions_max, hub.options.sync_bytes_max
+    revisions_max = hub.options.sync_revisions_max
+    bytes_max = bytes_max or hub.options.sync_bytes_max
     for chunk in chunks:
         held = watcher.collection
         would_overflow = held is not None and (
@@ -48,6 +59,7 @@ def collect(hub: Hub, watcher: Watcher, chunks: tuple[Chunk, ...]) -> bool:
         if would_overflow and not flush(hub, watcher):
             return False
         held = _add(hub, watcher, chunk)
+        held.bytes_max = max(held.bytes_max, bytes_max)
         is_due = (
             is_complete(watcher)
             or held.revisions_count >= revisions_max
@@ -79,8 +91,12 @@ def flush(hub: Hub, watcher: Watcher) -> bool:
     held, stream = watcher.collection, watcher.stream
     if held is None:
         return True
-    if stream.is_mid_revision or not stream.has_credit():
-        if hub.collected_bytes > hub.options.collected_bytes_max // 2:
+    # If the session's share has shrunk, the events are read again for shorter responses. A transfer cannot move back.
+    can_move_back = stream.transfer is None or stream.transfer.watcher is not watcher
+    share_bytes = stream.session.gateway.share_bytes()
+    is_too_long = can_move_back and min(held.size, held.bytes_max) > share_bytes
+    if is_too_long or stream.is_mid_revision or not stream.has_credit(held.size):
+        if is_too_long or hub.collected_bytes > hub.options.collected_bytes_max // 2:
             release(hub, watcher)
             watcher.next_revision = held.first_revision
         return False

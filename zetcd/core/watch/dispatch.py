@@ -79,6 +79,8 @@ def retire_victims(hub: Hub, now: float) -> None:
         since, watcher = hub.victims.popleft()
         if watcher.is_in_stream and watcher.pending and watcher.pending_since == since:
             hub.release(watcher)
+            # A catch-up can divide the batch into responses that fit.
+            hub.retry_crowded_out(watcher.stream)
             watcher.next_revision = watcher.pending_revision
             hub.make_unsynced(watcher)
 

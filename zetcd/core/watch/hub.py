@@ -31,6 +31,7 @@ from zetcd.messages.node import (
     WatchRegister,
     WatchSessionClosed,
 )
+from zetcd.messages.watch_feed import WatchRead
 
 _MIB = 1024 * 1024
 
@@ -94,7 +95,7 @@ class RandomSource(Protocol):
 
 
 #: The messages that `Hub.step` accepts.
-HubMessage = EventBatch | LeaderInfo | WatchForward | WatchRegister | WatchSessionClosed
+HubMessage = EventBatch | LeaderInfo | WatchForward | WatchRegister | WatchSessionClosed | WatchRead
 
 
 class Hub:
@@ -106,7 +107,8 @@ class Hub:
         - Every watcher on a stream belongs to exactly one group, as indicated by its state (see `Watcher`).
         - ``queue`` contains exactly the revisions in the range (``revision``, ``queue_revision``].
         - A stream with unsynced watchers is in ``runnable`` or ``woken`` unless it is blocked. A blocked stream is
-          woken when it receives credit (`WatchCredit`) or when its gateway has room again (`GatewayState.waiting`).
+          woken when it receives credit (`WatchCredit`) or when its gateway has room again (`GatewayState.waiting` and
+          `GatewayState.crowded_out`).
     """
 
     def __init__(self, history: PastRevisions, rng: RandomSource, options: WatchOptions) -> None:
@@ -166,6 +168,8 @@ class Hub:
             request.handle_register(self, self.gateway(gateway), message, now)
         elif type(message) is WatchSessionClosed:
             request.close_session(self, self.gateway(gateway), message.session_id)
+        elif type(message) is WatchRead:
+            request.handle_read(self, self.gateway(gateway), message)
         elif type(message) is LeaderInfo:
             self.raft_term = max(self.raft_term, message.term)
 
@@ -325,12 +329,17 @@ class Hub:
     def deliver(self, watcher: Watcher, chunks: tuple[Chunk, ...]) -> int:
         """Send as many chunks as the stream can currently accept, and return the number sent."""
         stream = watcher.stream
+        stream.session.is_live = True
         for sent, chunk in enumerate(chunks):
-            if not stream.can_send_events():
+            if not stream.can_send_events(chunk.size):
                 return sent
             stream.send(watcher.watch_id, chunk, self.options.delivery_bytes_max)
             watcher.had_events = True
         return len(chunks)
+
+    def retry_crowded_out(self, stream: Stream) -> None:
+        if stream in stream.session.gateway.crowded_out:
+            self.woken[stream] = None
 
     def _wake_streams(self) -> None:
         for gateway in self.gateways.values():
@@ -339,6 +348,7 @@ class Hub:
                 self.woken.update(waiting)
         woken, self.woken = self.woken, {}
         for stream in woken:
+            stream.session.gateway.crowded_out.pop(stream, None)
             stream.flush_responses(self.options.delivery_bytes_max)
             self._retry_victims(stream)
             if stream.unsynced and stream.can_send_events():
@@ -407,4 +417,6 @@ class Hub:
             stream in self.runnable or stream in self.woken or stream.transfer is not None
         )
         is_out_of_credit = stream.credit_messages <= 0 or stream.credit_bytes <= 0
-        assert can_continue or is_out_of_credit or stream in stream.session.gateway.waiting
+        gateway = stream.session.gateway
+        is_waiting = stream in gateway.waiting or stream in gateway.crowded_out
+        assert can_continue or is_out_of_credit or is_waiting

@@ -143,7 +143,7 @@ class LargeRevisions:
                 return stream.has_capacity()
             return has_place and stream.has_credit()
         if stream.is_mid_revision and not stream.session.gateway.paces_fragments:
-            return stream.has_capacity()
+            return stream.has_room() and stream.has_capacity()
         return stream.has_credit()
 
     def _step(self, hub: Hub, transfer: Transfer) -> int:

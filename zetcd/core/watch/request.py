@@ -22,6 +22,7 @@ from zetcd.messages.watch import (
     WatchProgressRequest,
     WatchResponse,
 )
+from zetcd.messages.watch_feed import WatchRead
 
 if TYPE_CHECKING:
     from zetcd.core.watch.hub import Hub
@@ -78,6 +79,27 @@ def handle_register(hub: Hub, gateway: GatewayState, message: WatchRegister, now
         _add(hub, Watcher(stream, resume.watch_id, resume.create, resume.next_revision), now)
 
 
+def handle_read(hub: Hub, gateway: GatewayState, message: WatchRead) -> None:
+    """Return the responses that clients have read to the gateway's budget."""
+    gateway.budget.bytes_max = message.budget_bytes
+    for session_id, size in message.sessions:
+        session = gateway.sessions.get(session_id)
+        if session is not None:
+            _free(hub, session, min(size, session.unread_bytes))
+            if gateway.crowded_out:
+                for stream in session.streams.values():
+                    hub.retry_crowded_out(stream)
+
+
+def _free(hub: Hub, session: Session, size: int) -> None:
+    budget = session.gateway.budget
+    level = budget.level()
+    session.unread_bytes -= size
+    budget.used_bytes -= size
+    if budget.level() < level:
+        hub.woken.update(session.gateway.crowded_out)
+
+
 def close_session(hub: Hub, gateway: GatewayState, session_id: int) -> None:
     """Remove a client's session and close all of its streams."""
     session = gateway.sessions.get(session_id)
@@ -86,6 +108,7 @@ def close_session(hub: Hub, gateway: GatewayState, session_id: int) -> None:
     for stream in list(session.streams.values()):
         close_stream(hub, stream)
     session.take()
+    _free(hub, session, session.unread_bytes)
     del gateway.sessions[session_id]
 
 
@@ -99,6 +122,7 @@ def close_stream(hub: Hub, stream: Stream) -> None:
         hub.closed.append(stream)
     del stream.session.streams[stream.stream_id]
     stream.session.gateway.waiting.pop(stream, None)
+    stream.session.gateway.crowded_out.pop(stream, None)
 
 
 def remove_closed(hub: Hub) -> None:

@@ -6,12 +6,14 @@ A stream must never decide which events a watcher receives. Every response goes 
 
 from __future__ import annotations
 
+import sys
 from collections import deque
 from typing import TYPE_CHECKING, NamedTuple
 
 import msgspec
 
 from zetcd.common.scalars import Revision, WatchID
+from zetcd.core.watch.budget import Budget
 from zetcd.core.watch.response import Chunk
 from zetcd.core.watch.watcher import Watcher
 from zetcd.messages.codec import encode
@@ -32,7 +34,16 @@ class Delivery(NamedTuple):
 class GatewayState:
     """The hub's state for one gateway."""
 
-    __slots__ = ("dirty", "free_bytes", "number", "paces_fragments", "sessions", "waiting")
+    __slots__ = (
+        "budget",
+        "crowded_out",
+        "dirty",
+        "free_bytes",
+        "number",
+        "paces_fragments",
+        "sessions",
+        "waiting",
+    )
 
     def __init__(self, number: int) -> None:
         """Initialize with no sessions. The watch actor sets ``free_bytes`` in every event loop iteration."""
@@ -47,17 +58,35 @@ class GatewayState:
         self.waiting: dict[Stream, None] = {}
         #: Sessions that have responses to deliver at the end of this event loop iteration.
         self.dirty: list[Session] = []
+        self.budget = Budget()
+        #: Streams whose next response has to wait until their own client, or others, have read more.
+        self.crowded_out: dict[Stream, None] = {}
+
+    def share_bytes(self) -> int:
+        return self.budget.share_bytes(len(self.sessions))
 
 
 class Session:
     """A client session, including the responses queued for it in the current event loop iteration."""
 
-    __slots__ = ("_open_bytes", "_outbox", "gateway", "session_id", "streams")
+    __slots__ = (
+        "_open_bytes",
+        "_outbox",
+        "gateway",
+        "is_live",
+        "session_id",
+        "streams",
+        "unread_bytes",
+    )
 
     def __init__(self, gateway: GatewayState, session_id: int) -> None:
         self.gateway = gateway
         self.session_id = session_id
         self.streams: dict[int, Stream] = {}
+        #: The session's part of `Budget.used_bytes`.
+        self.unread_bytes = 0
+        #: Whether there has been an event for one of the session's watchers while it was synced.
+        self.is_live = False
         #: The deliveries built in this event loop iteration. New response bodies are appended to the last delivery.
         self._outbox: list[list[tuple[int, bytes]]] = []
         self._open_bytes = 0
@@ -74,6 +103,9 @@ class Session:
             self._outbox[-1].append((stream_id, body))
             size += len(body)
         self._open_bytes += size
+        if self.gateway.budget.bytes_max:
+            self.unread_bytes += size
+            self.gateway.budget.used_bytes += size
         return size
 
     def take(self) -> list[Delivery]:
@@ -141,15 +173,34 @@ class Stream:
 
     @property
     def has_client_credit(self) -> bool:
-        """Whether the client has credit left, regardless of whether the gateway is full."""
-        return self.credit_messages > 0 and self.credit_bytes > 0
+        """Whether the client has credit and room left, regardless of whether the gateway is full."""
+        return self.credit_messages > 0 and self.credit_bytes > 0 and self.has_room()
 
-    def has_credit(self) -> bool:
-        """Return whether a response can be sent now.
+    def has_credit(self, size: int = 0) -> bool:
+        """Return whether a response of ``size`` bytes can be sent now.
 
         If the stream has credit but the gateway is full, the stream is added to the gateway's wait list.
         """
-        return self.credit_messages > 0 and self.credit_bytes > 0 and self.has_capacity()
+        has_credit = self.credit_messages > 0 and self.credit_bytes > 0
+        return has_credit and self.has_room(size) and self.has_capacity()
+
+    def has_room(self, size: int = 0) -> bool:
+        """Return whether the gateway's `Budget` admits a response. If not, the stream is crowded out."""
+        session, gateway = self.session, self.session.gateway
+        if not gateway.budget.bytes_max:
+            return True
+        if self.transfer is not None:
+            # The size of a transfer's responses is not known in advance.
+            size = sys.maxsize
+        count = len(gateway.sessions)
+        if gateway.budget.admits(size, session.unread_bytes, count, is_live=session.is_live):
+            return True
+        gateway.crowded_out[self] = None
+        return False
+
+    def can_catch_up(self) -> bool:
+        """Return whether the store should be read for this stream's unsynced watchers."""
+        return self not in self.session.gateway.crowded_out and self.can_send_events()
 
     def has_capacity(self) -> bool:
         """Return whether the gateway can accept more output. If not, add the stream to the gateway's wait list."""
@@ -158,9 +209,9 @@ class Stream:
         self.session.gateway.waiting[self] = None
         return False
 
-    def can_send_events(self) -> bool:
+    def can_send_events(self, size: int = 0) -> bool:
         """Return whether events can be sent on this stream now."""
-        return not self.responses and self.transfer is None and self.has_credit()
+        return not self.responses and self.transfer is None and self.has_credit(size)
 
     def grant(self, messages: int, size: int, messages_max: int, bytes_max: int) -> None:
         """Add credit, capped at the given maximums. Negative amounts are treated as 0."""

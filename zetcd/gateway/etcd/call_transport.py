@@ -56,6 +56,18 @@ class CallTransport(Protocol):
         ...
 
 
+class CallSockets(Protocol):
+    """Access to the sockets below the transports."""
+
+    def unsent_bytes(self, token: int) -> int:
+        """Return the size of the unsent output in a call's socket."""
+        ...
+
+    def disconnect(self, token: int) -> None:
+        """Close a call's socket, and discard its output."""
+        ...
+
+
 class SplitTransport:
     """Routes each response to the gRPC or HTTP transport based on the call token."""
 

@@ -24,7 +24,7 @@ from zetcd.errors import NoLeader, RequestTooManyRequests, Stopped, Unhealthy, Z
 from zetcd.gateway.audit.slow_requests import SlowRequests
 from zetcd.gateway.batching import SMALL_REQUEST_BYTES
 from zetcd.gateway.checks import check_size
-from zetcd.gateway.etcd.call_transport import SplitTransport
+from zetcd.gateway.etcd.call_transport import CallSockets, SplitTransport
 from zetcd.gateway.etcd.client_redirector import (
     HANDSHAKE_DELAY_SECONDS,
     ClientRedirector,
@@ -180,6 +180,7 @@ class EtcdGateway(ProtocolGateway):
         self._endpoints = self._http_endpoints(methods)
         transport, outbox = self._calls, self._outbox
         self._watch = WatchCalls(self.watches, transport, outbox, self._responses)
+        self._watch.cancel = self.transport.cancel
         self._keep_alives = KeepAlives(
             transport, outbox, self._replies, self._responses, self._submit
         )
@@ -542,6 +543,9 @@ class EtcdGateway(ProtocolGateway):
         """Handle another actor starting or restarting."""
         self._now = now
         super().on_actor_started(neighbour, now)
+
+    def attach_sockets(self, sockets: CallSockets) -> None:
+        self._watch.sockets = sockets
 
     @property
     def waiting_bytes(self) -> int:

@@ -16,7 +16,8 @@ Invariants
 
 from __future__ import annotations
 
-from collections.abc import Iterator
+from collections import deque
+from collections.abc import Callable, Iterator
 from typing import Final
 
 from google.protobuf.message import DecodeError
@@ -25,7 +26,7 @@ from zetcd.common.scalars import Revision, Term, WatchID
 from zetcd.common.varint import number_field
 from zetcd.core.mvcc.validation import INT64_MAX
 from zetcd.errors import Code, NotSupportedForLearner, ZetcdError
-from zetcd.gateway.etcd.call_transport import CallTransport
+from zetcd.gateway.etcd.call_transport import CallSockets, CallTransport
 from zetcd.gateway.etcd.key_messages import encoded_events
 from zetcd.gateway.etcd.outbox import ITERATION_WORK_MAX, Outbox
 from zetcd.gateway.etcd.proto import rpc_pb2 as pb
@@ -60,9 +61,12 @@ _CACHE_BYTES_MAX: Final = 8 * 1024 * 1024
 _CACHE_ENTRIES_MAX: Final = 1024
 #: The memory overhead of a cached revision, including its header.
 _REVISION_BYTES: Final = 192
-#: A client has fallen behind once its queue has stayed above this size for this many responses (etcd: 128 responses).
-_BEHIND_BYTES: Final = 256 * 1024
+#: A client has fallen behind once more than this many responses are unread (etcd: 128).
 _BEHIND_RESPONSES: Final = 1_024
+#: While the transport has a queue, about this much that precedes the queue is unread too.
+_IN_TRANSIT_BYTES: Final = 160 * 1024
+#: A queue can hold this much more memory than it reports: the sent part of its first message, and the buffers of TLS.
+_HIDDEN_BYTES: Final = 2 * 1024 * 1024
 #: A standby separates the revisions itself, and has less to do if they share a response.
 _STANDBY_AGENT: Final = "zetcd-standby/"
 
@@ -209,10 +213,10 @@ class WatchCall(WatchSession):
 
     __slots__ = (
         "_fragmented",
-        "_is_behind",
         "_owner",
-        "_queued_count",
+        "_sent_bytes",
         "_split_from",
+        "_unread_ends",
         "_used_bytes",
         "_used_messages",
         "head",
@@ -232,9 +236,9 @@ class WatchCall(WatchSession):
         is_standby = (head.get("user-agent") or "").startswith(_STANDBY_AGENT)
         #: Responses with an event before this revision are not split.
         self._split_from: Revision = INT64_MAX if is_standby else 0
-        #: The number of responses since the client's queue was last seen to be short.
-        self._queued_count = 0
-        self._is_behind = False
+        self._sent_bytes = 0
+        #: The value of ``_sent_bytes`` after each of the latest unread responses.
+        self._unread_ends: deque[int] = deque(maxlen=_BEHIND_RESPONSES + 1)
         #: The watcher whose latest response was a fragment, which its next response continues.
         self._fragmented: Watcher | None = None
 
@@ -262,11 +266,21 @@ class WatchCall(WatchSession):
             self._owner.transport.release(self.call)
 
     def begin_delivery(self) -> None:
-        """Decide whether the client has fallen behind, before the delivery itself adds to its queue."""
-        queued_bytes = self.backlog_bytes() + self._owner.transport.queued_bytes(self.call)
-        if queued_bytes < _BEHIND_BYTES:
-            self._queued_count = 0
-        self._is_behind = self._queued_count > _BEHIND_RESPONSES
+        """Forget the responses that the client has read."""
+        unread_bytes = self._owner.transport.queued_bytes(self.call)
+        if unread_bytes:
+            unread_bytes += _IN_TRANSIT_BYTES
+        ends, read_bytes = self._unread_ends, self._sent_bytes - unread_bytes - self.backlog_bytes()
+        while ends and ends[0] <= read_bytes:
+            ends.popleft()
+
+    @property
+    def _is_behind(self) -> bool:
+        return len(self._unread_ends) > _BEHIND_RESPONSES
+
+    def _count_unread(self, message: bytes) -> None:
+        self._sent_bytes += len(message)
+        self._unread_ends.append(self._sent_bytes)
 
     def send(self, stream: Stream, body: WatchBody, encoded: bytes) -> None:
         """Encode and send a response. Queue it as a job if it is large or this iteration's work budget is used up."""
@@ -282,24 +296,29 @@ class WatchCall(WatchSession):
             self._fragmented = watcher if body.fragment else None
         if len(encoded) < LARGE_BYTES and encoder.work < ITERATION_WORK_MAX:
             for message in encoder.encode(header, body, split_from):
-                self._queued_count += 1
+                self._count_unread(message)
                 outbox.send(self.call, message)
         else:
-            steps = encoder.encode_in_steps(header, body, split_from)
-            outbox.send_later(self.call, self._send_in_steps(steps), len(encoded))
+            outbox.send_later(
+                self.call, self._send_in_steps(header, body, split_from), len(encoded)
+            )
 
-    def _send_in_steps(self, steps: Iterator[list[bytes] | int]) -> Iterator[bytes | int]:
+    def _send_in_steps(
+        self, header: ResponseHeader, body: WatchBody, split_from: Revision
+    ) -> Iterator[bytes | int]:
         """Send messages as an outbox job.
 
         A running job is first in its call's queue, so it can write to the transport directly. The messages of a step
         then share one write to the socket, whereas the outbox would turn to another call after each.
         """
-        for step in steps:
+        if self._is_behind:
+            split_from = INT64_MAX
+        for step in self._owner.encoder.encode_in_steps(header, body, split_from):
             if isinstance(step, int):
                 yield step
                 continue
-            self._queued_count += len(step)
             for message in step:
+                self._count_unread(message)
                 if self._owner.transport.send(self.call, message) is SendResult.FULL:
                     yield message
 
@@ -318,6 +337,23 @@ class WatchCall(WatchSession):
     def backlog_bytes(self) -> int:
         """Return the size of the responses queued for the client."""
         return self._owner.outbox.bytes_of(self.call)
+
+    def unread_bytes(self) -> int:
+        owner, call = self._owner, self.call
+        size = self.backlog_bytes() + owner.transport.queued_bytes(call)
+        if owner.sockets is not None:
+            size += owner.sockets.unsent_bytes(call)
+        return size + _HIDDEN_BYTES if size else 0
+
+    def shed(self, error: ZetcdError) -> None:
+        """End the call without a status, which would wait behind the unread responses."""
+        sockets = self._owner.sockets
+        if sockets is not None and (self.call >= HTTP_TOKENS or sockets.unsent_bytes(self.call)):
+            sockets.disconnect(self.call)
+        elif self._owner.cancel is not None:
+            # The client may still be reading the connection's other calls.
+            self._owner.cancel(self.call)
+        self._owner.close(self.call)
 
     def refuse(self, stream: Stream, error: ZetcdError) -> bool:
         """Send the response that etcd uses to reject a watcher.
@@ -364,6 +400,9 @@ class WatchCalls:
         self.responses = responses
         self.encoder = WatchResponses(responses)
         self._calls: dict[int, WatchCall] = {}
+        self.sockets: CallSockets | None = None
+        #: Resets the stream of a gRPC call.
+        self.cancel: Callable[[int], None] | None = None
 
     def open(self, token: int, head: Head, connection: int) -> None:
         call = self._calls[token] = WatchCall(self, token, head, connection)

@@ -1,4 +1,4 @@
-"""Implements the sessions and frames of the native protocol (`docs/protocol.md`).
+"""Implements the sessions and frames of the native protocol (`docs/reference/protocol.md`).
 
 This module is the core of the native gateway and does no socket I/O. `step_client` handles frames from clients,
 `step_node` handles messages from other actors, and `ready` returns the outgoing frames and messages.
@@ -37,7 +37,7 @@ from zetcd.gateway.gateway import ProtocolGateway
 from zetcd.gateway.native.lenient import LenientDecoder
 from zetcd.gateway.native.replies import NativeReplies, error_frame, goaway_frame
 from zetcd.gateway.native.session import Session
-from zetcd.gateway.native.watch_frames import WatchFrames
+from zetcd.gateway.native.watch_frames import WATCH_PING, WatchFrames
 from zetcd.gateway.options import GatewayOptions
 from zetcd.gateway.pending import Pending, as_safe_to_retry
 from zetcd.gateway.request_queues import ToApply, ToRaft
@@ -377,6 +377,8 @@ class NativeGateway(ProtocolGateway):
 
     def _on_pong(self, session: Session, ping_id: int) -> None:
         session.pinged_at = float("-inf")
+        if ping_id == WATCH_PING:
+            self._watch.confirm(session)
         if ping_id & INDEX_PING and session.fence_secret:
             session.write_id_start = write_id_start(session.fence_secret, ping_id - INDEX_PING)
         confirmed = session.stream_pings.pop(ping_id, 0)

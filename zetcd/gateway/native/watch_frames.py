@@ -32,6 +32,8 @@ _ITERATION_BYTES_MAX: Final = OUTBOX_BYTES_MAX // 4
 FRAME_BYTES_MAX: Final = 2 * WAITING_BYTES_MAX
 #: The memory overhead of each queued frame, in bytes.
 _FRAME_OVERHEAD_BYTES: Final = 48
+#: The id of the PING that follows watch responses. The ids of other PINGs are 0, or at least a million.
+WATCH_PING: Final = 1
 
 #: A callback that closes a session and sends the reason to the client.
 CloseSession = Callable[[Session, str], None]
@@ -47,14 +49,29 @@ class _Client(WatchSession):
         #: The queued response frames and ERR frames, in order.
         self.frames: deque[bytes] = deque()
         self.frame_bytes = 0
+        self._unread_bytes = 0
+        #: The part of the unread bytes that precedes the unanswered PING, or 0 if there is none.
+        self._pinged_bytes = 0
 
     def send(self, stream: Stream, body: WatchBody, encoded: bytes) -> None:
         """Wrap the encoded response in a frame, and queue it."""
+        self._unread_bytes += len(encoded)
         self._owner.enqueue(self, pack_frame(_WATCH, stream.stream_id, encoded))
 
     def backlog_bytes(self) -> int:
         """Return the size of the responses queued for the client."""
         return self.frame_bytes + self.session.outbox_bytes
+
+    def unread_bytes(self) -> int:
+        """Return the size of the unconfirmed responses, and ask for a confirmation. ZeroMQ does not show its queues."""
+        if self._unread_bytes and not self._pinged_bytes:
+            self._pinged_bytes = self._unread_bytes
+            self._owner.enqueue(self, pack_frame(FrameType.PING, WATCH_PING))
+        return self._unread_bytes
+
+    def confirm(self) -> None:
+        self._unread_bytes -= self._pinged_bytes
+        self._pinged_bytes = 0
 
     def refuse(self, stream: Stream, error: ZetcdError) -> bool:
         """Close the stream because one of its requests was rejected."""
@@ -142,6 +159,10 @@ class WatchFrames:
             watches.close_stream(stream)
         else:
             watches.request(stream, request)
+
+    def confirm(self, session: Session) -> None:
+        """Handle the reply to a `WATCH_PING`."""
+        self._client_of(session).confirm()
 
     def end_stream(self, session: Session, stream_id: int, error: ZetcdError) -> None:
         """Send ERR for a stream, and close the stream if it is open."""

@@ -16,6 +16,8 @@ from typing import Final
 from zetcd.gateway.transport.stream_requests import StreamSocket
 
 _CHECK_SECONDS: Final = 1.0
+#: Linux's request for the part of a TCP socket's queue that has not been sent yet.
+_SIOCOUTQNSD: Final = 0x894B
 
 
 class FullSocket:
@@ -80,8 +82,18 @@ def _position_of(socket: asyncio.Transport) -> int:
     """Return a number that changes as the client reads. For a real socket, it is the size of the undelivered output."""
     if isinstance(socket, StreamSocket):
         return socket.consumed_bytes()
+    return _queued_bytes(socket, termios.TIOCOUTQ)
+
+
+def unsent_bytes(socket: asyncio.Transport) -> int:
+    """Return the size of a socket's unsent output. The kernel's part counts toward a memory limit too."""
+    size = _queued_bytes(socket, _SIOCOUTQNSD)
+    return size + socket.queued_bytes() if isinstance(socket, StreamSocket) else size
+
+
+def _queued_bytes(socket: asyncio.Transport, request: int) -> int:
     try:
-        queued = fcntl.ioctl(socket.get_extra_info("socket").fileno(), termios.TIOCOUTQ, bytes(4))
+        queued = fcntl.ioctl(socket.get_extra_info("socket").fileno(), request, bytes(4))
     except (AttributeError, OSError, ValueError):
         # The socket has just been closed, or the kernel does not report its queue.
         queued = b""

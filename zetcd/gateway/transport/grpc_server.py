@@ -210,7 +210,10 @@ class SocketServer(Generic[E]):
 
     def socket_of(self, token: int) -> asyncio.Transport | None:
         """Return the socket for a call, which gives access to the peer's address and certificate."""
-        connection = self._connections.get(connection_of(token))
+        return self.socket_by_number(connection_of(token))
+
+    def socket_by_number(self, number: int) -> asyncio.Transport | None:
+        connection = self._connections.get(number)
         return None if connection is None else connection.socket
 
     async def stop(self, grace_seconds: float) -> None:

@@ -264,6 +264,10 @@ class StreamSocket(asyncio.Transport):
         """Return the size of the queued output."""
         return self._pending_bytes
 
+    def queued_bytes(self) -> int:
+        """Return the size of the output that waits in the HTTP/2 stream."""
+        return self._streams.transport.queued_bytes(self._token)
+
     def consumed_bytes(self) -> int:
         """Return a counter that changes as the client reads."""
         return self._streams.transport.consumed_bytes(self._token)

@@ -149,6 +149,14 @@ class WatchSession:
         """Return the size of the responses queued for the client."""
         return 0
 
+    def unread_bytes(self) -> int:
+        """Return an upper estimate of the responses that are still in this machine's memory."""
+        return 0
+
+    def shed(self, error: ZetcdError) -> None:
+        """Terminate the session and discard its queued responses."""
+        self.fail(error)
+
     def refuse(self, stream: Stream, error: ZetcdError) -> bool:
         """Reject a request to create a watcher.
 

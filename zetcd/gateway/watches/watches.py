@@ -29,6 +29,7 @@ from zetcd.gateway.request_pipeline import RequestPipeline
 from zetcd.gateway.watches.body import NO_EVENTS, decode_body
 from zetcd.gateway.watches.position import Watcher
 from zetcd.gateway.watches.session import QueuedRequest, Request, Stream, WatchSession, bytes_of
+from zetcd.gateway.watches.unread import UnreadResponses
 from zetcd.health.serving import Requirement
 from zetcd.messages.auth import Caller
 from zetcd.messages.codec import encode
@@ -40,9 +41,9 @@ from zetcd.messages.watch import (
     WatchCreateRequest,
     WatchCredit,
 )
-from zetcd.messages.watch_feed import WatchPositions
+from zetcd.messages.watch_feed import WatchPositions, WatchRead
 
-ToWatch = WatchForward | WatchRegister | WatchSessionClosed
+ToWatch = WatchForward | WatchRegister | WatchSessionClosed | WatchRead
 
 #: Maximum number of requests handled per event loop iteration. This amounts to a few milliseconds of work.
 REQUESTS_PER_ITERATION_MAX: Final = 128
@@ -167,6 +168,7 @@ class Watches:
         self.delivered_count = 0
         #: The number of watchers rejected or streams terminated by each limit.
         self.refusals: Counter[str] = Counter()
+        self.unread = UnreadResponses(options.watch_budget_bytes, self.refusals)
 
     # --- sessions and streams ---------------------------------------------------------------------
 
@@ -198,6 +200,7 @@ class Watches:
             self._forget(stream)
         session.streams.clear()
         self._due.pop(session, None)
+        self.unread.remove(session.session_id)
         self._to_watch.append(WatchSessionClosed(session.session_id))
 
     def _forget(self, stream: Stream) -> None:
@@ -420,6 +423,8 @@ class Watches:
         if session is None:
             return
         self._now = now
+        if self.unread.budget.bytes_max:
+            self.unread.add(session, sum([len(body) for _, body in delivery.bodies]), now)
         # Reload the permissions, because the events may be newer than the cached copy.
         if self._service.identity.is_enabled:
             self._service.authorizer.reload()
@@ -562,6 +567,9 @@ class Watches:
                 session.interrupt()
         self._to_watch.clear()
         self._granting.clear()
+        if bytes_max := self.unread.budget.bytes_max:
+            self.unread = UnreadResponses(bytes_max, self.refusals)
+            self._to_watch.append(WatchRead(bytes_max))
         for session in self._sessions.values():
             for stream in session.streams.values():
                 if stream.is_known:
@@ -578,6 +586,12 @@ class Watches:
             self._take_requests()
         if self._index.collected:
             self._index.request(now)
+        if now >= self.check_at() and (read := self.unread.check(now)).sessions:
+            self._to_watch.append(read)
+
+    def check_at(self) -> float:
+        """Return the time at which `advance` should next check what clients have read."""
+        return self.unread.due_at() if self.has_capacity else float("inf")
 
     def take(self) -> list[ToWatch]:
         """Return the next batch of messages to send to the watch actor, in order."""

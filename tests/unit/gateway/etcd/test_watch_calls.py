@@ -8,6 +8,7 @@ import pytest
 
 from tests.unit.gateway.transport.grpc.peer import header_block, headers
 from tests.unit.gateway.watches.stage import GrpcStage, NativeStage, create
+from zetcd.gateway.etcd.outbox import ITERATION_WORK_MAX
 from zetcd.messages.kv import DeleteRangeRequest, PutRequest
 
 PUT = PutRequest(b"a")
@@ -95,6 +96,18 @@ def test_revisions_are_merged_only_while_a_client_is_behind():
     stage.run()
     events = [each.events for each in client.read() if each.watch_id == 0]
     assert events == [*[(at,) for at in range(2, 32)], (32, 33)]
+    assert len(shape_after(stage, client, [PUT] * 2)) == 80
+
+
+@pytest.mark.parametrize("is_deferred", [False, True])
+def test_a_client_falls_behind_within_one_delivery(is_deferred):
+    stage = GrpcStage()
+    client = watching(stage, *[create()] * 40)
+    assert len(shape_after(stage, client, [PUT] * 25)) == 1_000
+    stage.store([PUT] * 50)
+    stage.gateway._watch.encoder.work = is_deferred * ITERATION_WORK_MAX
+    stage.serve_watch()
+    assert [len(each[2]) for each in shape_after(stage, client, [])] == [1] * 1_050 + [50] * 19
     assert len(shape_after(stage, client, [PUT] * 2)) == 80
 
 

@@ -45,6 +45,7 @@ from zetcd.gateway.transport.grpc.options import TransportOptions
 from zetcd.gateway.transport.grpc.receiving import receive, start_http2
 from zetcd.gateway.transport.grpc.sending import (
     SendResult,
+    announce_end,
     begin_message,
     begin_response,
     close_connection,
@@ -285,6 +286,13 @@ class Transport:
         if found is not None:
             finish(*found, status)
             self._touch(found[0])
+
+    def cancel(self, token: int) -> None:
+        """Reset a call's stream and discard its queued output. The application receives `Closed`."""
+        found = self._find(token)
+        if found is not None:
+            announce_end(found[0], found[1], CloseReason.REFUSED, Code.INTERNAL)
+            self.abort(token)
 
     def refuse_unprocessed(self, token: int) -> None:
         """Reject a call that has had no effect, so that the gRPC client retries it. Call `drain_connection` first."""
