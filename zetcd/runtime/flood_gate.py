@@ -30,6 +30,9 @@ GROWTH_BYTES_MAX: Final = 128 * 1024 * 1024
 _STEP_FRAMES: Final = 4_096
 _SO_ATTACH_FILTER: Final = 26
 _SO_DETACH_FILTER: Final = 27
+_IP_MINTTL: Final = 21
+_IPV6_MINHOPCOUNT: Final = 73
+_TTL_MAX: Final = 255
 #: A classic BPF program that loads the TCP flags, drops the packet if SYN is set, and otherwise accepts it.
 _DROP_SYN: Final = ((0x30, 0, 0, 13), (0x45, 0, 1, 0x02), (0x06, 0, 0, 0), (0x06, 0, 0, 2**32 - 1))
 
@@ -79,9 +82,12 @@ class FloodGate:
             self._listeners = list(_listeners())
         option = _SO_ATTACH_FILTER if is_closed else _SO_DETACH_FILTER
         for descriptor in self._listeners:
-            # A sandbox may not support socket filters.
+            # A sandbox may support neither option.
             with suppress(OSError), _borrow_socket(descriptor) as listener:
-                listener.setsockopt(socket.SOL_SOCKET, option, program)
+                try:
+                    listener.setsockopt(socket.SOL_SOCKET, option, program)
+                except OSError:
+                    _require_ttl(listener, _TTL_MAX if is_closed else 0)
         self.is_closed = is_closed
         if is_closed and not self._has_warned:
             self._has_warned = True
@@ -89,6 +95,13 @@ class FloodGate:
                 "unread frames are using too much memory; pausing new connections",
                 limit_bytes=self._growth_bytes_max,
             )
+
+
+def _require_ttl(listener: socket.socket, ttl: int) -> None:
+    """Drop new connections whose packets have a lower TTL, on kernels that refuse filters to ordinary users."""
+    listener.setsockopt(socket.IPPROTO_IP, _IP_MINTTL, ttl)
+    if listener.family == socket.AF_INET6:
+        listener.setsockopt(socket.IPPROTO_IPV6, _IPV6_MINHOPCOUNT, ttl)
 
 
 @contextmanager
