@@ -107,12 +107,16 @@ class Claim(Struct, frozen=True, kw_only=True):
     served: str = ""
     #: The value of `Record.restores` when the claim was last in use, as a comma-separated list.
     restores: str = ""
+    #: The value of `Record.skipped` when the claim was last in use.
+    skipped: str = ""
     #: A marker that is set while this claim is being used to force a new single-member cluster.
     survivor: str = ""
     #: The most recent zetcd version that served clients in this claim's cluster.
     version: str = ""
     #: A newer zetcd version that may have written to the volume during an unfinished update.
     later_version: str = ""
+    #: The value of `later_version` if that version has found the data damaged, so that returning to it would not help.
+    rejected_by: str = ""
 
     @property
     def has_data(self) -> bool:

@@ -244,6 +244,17 @@ def test_no_empty_cluster_takes_the_place_of_an_order_that_a_tool_has_put_back()
     assert restored(run, replace(IMPORT, id="again")).order == "again"
 
 
+def test_a_skipped_restore_is_still_reported_after_the_resource_is_recreated():
+    run = Run(replace(SPEC, replicas=1, restore=IMPORT))
+    manifest = Manifest(run.model.spec)
+    run.one_pass()
+    newest = restored(run, replace(IMPORT, id="by-hand"))
+    gitops.create_again(run, manifest, "foreground")
+    run.passes(120)
+    assert held(run).startswith("restore import was skipped")
+    assert run.model.write() is newest
+
+
 def test_no_empty_cluster_takes_the_place_of_an_order_whose_volumes_are_being_deleted():
     storage = replace(SPEC.storage, when_deleted="Delete")
     run = Run(replace(SPEC, replicas=1, storage=storage, backup=None, restore=IMPORT))

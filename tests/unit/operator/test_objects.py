@@ -284,6 +284,16 @@ def test_metrics_give_the_archive_and_the_certificates_in_use():
     assert read_metrics(MemberReport(), text) == wanted
 
 
+@pytest.mark.parametrize("secret", ["main-members", "main-client"])
+def test_no_key_is_certified_twice(secret):
+    now, files, keys = time.time(), {}, []
+    old, new = (pki.new_authority(NAMES, now, 0) for _ in range(2))
+    for authority in (old, old, new):
+        files = pki.new_bundle(WriteBundle(secret, (), True, ("db",)), NAMES, authority, files, now)
+        keys += [content for name, content in files.items() if name.endswith(".key")]
+    assert len(set(keys)) == len(keys) >= 3
+
+
 def test_certificates_work_across_a_change_of_authority_and_a_client_is_no_member(tmp_path):
     now, hosts = time.time(), NAMES.server_names(("10.0.0.7",))
 

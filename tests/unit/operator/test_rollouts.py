@@ -141,3 +141,45 @@ def test_a_disputed_archive_does_not_count_as_a_backup():
     }
     conditions = decide(replace(world, answers=answers)).status["conditions"]
     assert next(e["reason"] for e in conditions if e["type"] == "BackedUp") == "Disputed"
+
+
+@pytest.mark.parametrize("has_lost_node", [False, True])
+def test_damage_that_both_versions_reject_leads_to_the_recovery_choices(has_lost_node):
+    run = ready(replicas=3 if has_lost_node else 1)
+    faults.fail(run, "main-0")
+    if has_lost_node:
+        faults.delete_node(run, "main-2")
+    run.edit(version="0.4.0")
+    assert actions_within(run, 900, LOSSES) == []
+    assert "revert the spec. main-0" in run.status["next"]
+    run.follow_advice()
+    assert actions_within(run, 900, LOSSES) == []
+    assert run.status["state"] == "QuorumLost"
+    assert run.status["recoveryChoices"]
+
+
+def damaged_after_the_switch_of_formats(replicas, damaged):
+    run = ready(replicas=replicas)
+    run.edit(version="0.4.0")
+    while not run.model.served.needs_version:
+        run.one_pass()
+    for number in range(damaged):
+        faults.fail(run, f"main-{number}")
+    assert actions_within(run, 900, LOSSES) == []
+    return run
+
+
+def test_damage_during_an_update_that_cannot_be_reverted_is_a_lost_quorum():
+    assert damaged_after_the_switch_of_formats(3, 2).status["state"] == "QuorumLost"
+
+
+def test_the_version_that_repaired_files_need_is_not_forgotten():
+    run = damaged_after_the_switch_of_formats(1, 1)
+    run.edit(version="0.3.0")
+    assert actions_within(run, 900, LOSSES) == []
+    assert "0.4.0" in run.status["recoveryChoices"][-1]["way"]
+    run.model.disk_of(run.model.pods["main-0"]).failure = None
+    run.edit(version="0.4.0")
+    assert actions_within(run, 900, LOSSES) == []
+    assert run.status["state"] == "Ready"
+    assert not any(each.rejected_by for each in run.model.claims.values())

@@ -85,6 +85,7 @@ def _from_volumes(observed: ObservedState) -> Record:
             applied=with_recorded_version(template, [in_use]),
             founded=True,
             survivor=survivor_in(observed, in_use.incarnation),
+            skipped=in_use.skipped,
         )
     own = [each for each in observed.claims if each.owner == observed.uid]
     # The cluster must already have been bootstrapped if the Service routes to a pod, or if a volume is waiting for a

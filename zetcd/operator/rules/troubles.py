@@ -15,7 +15,7 @@ from zetcd.operator.cluster import Cluster, Replica, leader_of
 from zetcd.operator.names import path_in_pod
 from zetcd.operator.rules.advice import diagnose_member, restore_command
 from zetcd.operator.rules.diagnosis import is_start_overdue
-from zetcd.operator.rules.versions import version_needed
+from zetcd.operator.rules.versions import can_revert, version_needed
 from zetcd.operator.rules.volumes import usable_volumes
 from zetcd.operator.spec import Backup, Json, release_of
 
@@ -84,7 +84,8 @@ def _is_refused(cluster: Cluster, replica: Replica) -> bool:
         return False
     if version_needed(cluster, replica):
         return True
-    return pod.exit_code == ExitCode.CORRUPTION and pod.version != cluster.record.applied.version
+    is_updated = pod.version != cluster.record.applied.version
+    return pod.exit_code == ExitCode.CORRUPTION and is_updated and can_revert(cluster)
 
 
 def _voter_count(cluster: Cluster) -> int:
@@ -148,7 +149,19 @@ def recovery_choices(cluster: Cluster) -> list[Json]:
         choices.append(
             {"way": way, "loses": "all writes since the snapshot was taken", "command": command}
         )
-    return choices
+    return choices + _from_repaired_files(cluster)
+
+
+def _from_repaired_files(cluster: Cluster) -> list[Json]:
+    """Name the newer version that may have converted a damaged member's data before the update was reverted."""
+    return [
+        {
+            "way": f"if you can repair the files of {each.name}, do so, and set spec.version to {version}",
+            "loses": "nothing",
+        }
+        for each in cluster.replicas
+        if each.claim and not each.claim.is_lost and (version := each.claim.rejected_by)
+    ]
 
 
 def _from_archive(cluster: Cluster, backup: Backup, usable: list[Replica]) -> Json:
@@ -199,7 +212,9 @@ def member_down(cluster: Cluster) -> Step | None:
     found = [(trouble, e) for e in cluster.replicas if (trouble := diagnose_member(cluster, e))]
     if not found:
         return None
-    trouble, replica = max(found, key=lambda each: each[0].state is State.STUCK)
+    # `quorum_lost` assumes that these members can run again, so their advice must not be hidden by another failure.
+    refused = [each for each in found if not cluster.leader and _is_refused(cluster, each[1])]
+    trouble, replica = max(refused or found, key=lambda each: each[0].state is State.STUCK)
     pod, record, text = replica.pod, cluster.record, trouble.text
     assert pod is not None
     if pod.template != record.applied.digest and not replica.is_node_down:

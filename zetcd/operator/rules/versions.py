@@ -62,11 +62,28 @@ def later_version_on(cluster: Cluster, claim: Claim) -> str:
     """Return the value of `Claim.later_version`, which is recorded before a pod starts with that version."""
     applied, versions = cluster.record.applied.version, [claim.later_version]
     for each in cluster.replicas:
-        if each.claim == claim and each.pod is not None:
+        if each.claim == claim and (pod := each.pod) is not None:
             # A member that is serving must be running a version that can read its data.
-            versions = [each.pod.version, *([] if each.is_healthy else versions)]
+            versions = [pod.version, *([] if each.is_healthy else versions)]
     latest = _latest(applied, cluster.template_for(claim).version, *versions)
     return "" if latest == applied else latest
+
+
+def rejected_by_on(cluster: Cluster, claim: Claim) -> str:
+    """Return the value of `Claim.rejected_by`, which lasts until the member serves or another version is tried."""
+    later = later_version_on(cluster, claim)
+    for each in cluster.replicas:
+        if each.claim == claim and (pod := each.pod) is not None:
+            if each.is_healthy:
+                return ""
+            if pod.version == later and pod.exit_code == ExitCode.CORRUPTION and not pod.is_running:
+                return later
+    return later if claim.rejected_by == later else ""
+
+
+def can_revert(cluster: Cluster) -> bool:
+    """Return whether the version from before the current update can still use the cluster's formats."""
+    return formats_of(cluster.record.applied.version) >= cluster_formats(cluster)
 
 
 def version_needed(cluster: Cluster, replica: Replica) -> str:
@@ -77,7 +94,8 @@ def version_needed(cluster: Cluster, replica: Replica) -> str:
     pod, claim = replica.pod, replica.claim
     if pod is None or claim is None or not pod.exit_code or pod.is_ready:
         return ""
-    latest = _latest(pod.version, cluster.record.applied.version, claim.later_version)
+    later = "" if claim.rejected_by == claim.later_version else claim.later_version
+    latest = _latest(pod.version, cluster.record.applied.version, later)
     if pod.exit_code in _REFUSALS and latest != pod.version:
         return latest
     formats = cluster_formats(cluster)

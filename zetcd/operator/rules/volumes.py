@@ -14,7 +14,7 @@ from msgspec.structs import replace
 from zetcd.operator.actions import MarkClaim, State, Step, step
 from zetcd.operator.cluster import Cluster
 from zetcd.operator.names import Names
-from zetcd.operator.rules.versions import later_version_on
+from zetcd.operator.rules.versions import later_version_on, rejected_by_on
 from zetcd.operator.spec import Restore, Template, digest_of, versions_among
 from zetcd.operator.world import Claim, ObservedState
 
@@ -123,8 +123,10 @@ def _desired_marks(cluster: Cluster, claim: Claim) -> dict[str, str | float]:
         wanted |= {
             "served": "true",
             "restores": ",".join(record.restores),
+            "skipped": record.skipped,
             "survivor": "true" if claim.member == record.survivor else "",
             "version": record.applied.version,
             "later_version": later_version_on(cluster, claim),
+            "rejected_by": rejected_by_on(cluster, claim),
         }
     return wanted | ({"superseded": 0} if is_current else {})
