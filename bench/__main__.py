@@ -9,6 +9,7 @@ from pathlib import Path
 
 from bench import experiments, tls
 from bench.curve import SETUPS, run_curve
+from bench.drivers import DriverFailed
 from bench.fsync import WITHOUT_GO, run_fsync
 from bench.guard import ROOT, RUNS_DIR, Refused, clean, interruptible, only_one
 from bench.peers.build import BuildFailed, BuildUnavailable, require_go
@@ -17,7 +18,10 @@ from bench.report.publishing import directory_of, publish
 from bench.results import Session, from_json
 from bench.scenarios import SCENARIOS, Size, run_scenarios
 from bench.session import ETCD, NATIVE, ZETCD, Options, new_session, run_rounds
+from bench.summary import missing_results
 from bench.sweep import command as sweep_command
+from bench.sweep.cases import OVERVIEW
+from bench.systems import ClusterFailed
 from bench.systems.device import device_missing
 from bench.systems.slow_disk import require_slow_disks
 from bench.workloads import WORKLOADS, chosen
@@ -26,8 +30,8 @@ from bench.workloads import WORKLOADS, chosen
 _SHORT_MINUTES = 9.0
 _SHORT_SECONDS = 2.5
 _SWEEP_SECONDS = 10.0
-#: Eight runs of this length, with their starts and stops, fit into five minutes on a small machine.
-_FSYNC_SECONDS = 15.0
+#: Fourteen runs of this length, with their starts and stops, fit into five minutes on a small machine.
+_FSYNC_SECONDS = 8.0
 _CURVE_SECONDS = 1.5
 _REPEATS = 5
 
@@ -56,7 +60,7 @@ def _options(arguments: argparse.Namespace) -> Options:
 def _measure(
     arguments: argparse.Namespace, part: str, run: Callable[[Session, Options], None]
 ) -> int:
-    """Run one part of the benchmark, clean up, and report the results even if the run was interrupted."""
+    """Run one part of the benchmark, clean up, and report the results even if the run failed."""
     options = _options(arguments)
     code = 0
     with interruptible(), only_one(options.runs_dir):
@@ -67,14 +71,17 @@ def _measure(
         try:
             run(session, options)
         except KeyboardInterrupt:
-            session.notes.append("interrupted: the results are incomplete")
+            session.failures.append("interrupted: the results are incomplete")
             code = 130
+    session.failures += missing_results(session)
     directory = _directory(arguments, part)
-    if code and (directory / "results.json").exists():
-        # An interrupted run must not replace earlier results.
-        directory /= "interrupted"
+    if session.failures and (directory / "results.json").exists():
+        # An incomplete run must not replace earlier results.
+        directory /= "interrupted" if code else "failed"
     write_report(session, directory)
-    return code
+    for failure in session.failures:
+        print(f"bench: {failure.splitlines()[0].removesuffix(':')}", file=sys.stderr)
+    return code or int(bool(session.failures))
 
 
 def _run(arguments: argparse.Namespace) -> int:
@@ -94,7 +101,8 @@ def _curve(arguments: argparse.Namespace) -> int:
 
 
 def _sweep(arguments: argparse.Namespace) -> int:
-    return _measure(arguments, "sweep", sweep_command.work_of(arguments))
+    part = OVERVIEW if sweep_command.is_overview(arguments) else "sweep"
+    return _measure(arguments, part, sweep_command.work_of(arguments))
 
 
 def _fsync(arguments: argparse.Namespace) -> int:
@@ -245,19 +253,24 @@ def _common(each: argparse.ArgumentParser, *, rounds: int, seconds: float, minut
     each.add_argument("--output", help="directory of the report; default: bench-results/…")
 
 
-def main() -> int:
-    """Run a command."""
+def _run_command() -> int:
     if sys.argv[1:] and sys.argv[1] in experiments.summaries():
         return experiments.run(sys.argv[1], sys.argv[2:])
     arguments = parser().parse_args()
     try:
         return int(arguments.run(arguments))
-    except Refused as error:
-        print(f"bench: {error}", file=sys.stderr)
-        return 1
     except ValueError as error:
         print(f"bench: {error}", file=sys.stderr)
         return 2
+
+
+def main() -> int:
+    """Run a command, and return its exit code."""
+    try:
+        return _run_command()
+    except (Refused, ClusterFailed, DriverFailed) as error:
+        print(f"bench: {error}", file=sys.stderr)
+        return 1
 
 
 if __name__ == "__main__":

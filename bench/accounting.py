@@ -19,6 +19,8 @@ _KIB = 1024
 #: The fields in the first line of /proc/stat that count as busy time: user, nice, system, irq, softirq and steal (time
 #: taken by the host).
 _BUSY_FIELDS = (1, 2, 3, 6, 7, 8)
+#: The fields idle and iowait.
+_IDLE_FIELDS = (4, 5)
 
 
 def role_of(name: str) -> str:
@@ -27,6 +29,17 @@ def role_of(name: str) -> str:
         return "etcd" if "etcd" in name.partition(" ")[0] else "other"
     last = name.rsplit(maxsplit=1)[-1]
     return last.rpartition("-")[0] if "-" in last else last
+
+
+class IdleMeter:
+    """Measures how idle the cores that this process may use have been since the meter was created."""
+
+    def __init__(self) -> None:
+        self._began, self._idle = time.monotonic(), _idle_seconds()
+
+    def share(self) -> float:
+        """Return the idle share, from 0 to 1."""
+        return min(1.0, (_idle_seconds() - self._idle) / (time.monotonic() - self._began))
 
 
 class Account:
@@ -117,6 +130,14 @@ def _memory_bytes(process: psutil.Process) -> int:
 def _machine_busy() -> float:
     fields = Path("/proc/stat").read_text().partition("\n")[0].split()
     return sum(int(fields[at]) for at in _BUSY_FIELDS) / _TICK
+
+
+def _idle_seconds() -> float:
+    """Return the mean idle time of the usable cores. A core that waits for a disk is idle."""
+    cores = {f"cpu{each}" for each in os.sched_getaffinity(0)}
+    rows = [line.split() for line in Path("/proc/stat").read_text().splitlines()]
+    ticks = sum(int(row[at]) for row in rows if row[0] in cores for at in _IDLE_FIELDS)
+    return ticks / _TICK / len(cores)
 
 
 def _own_seconds() -> float:

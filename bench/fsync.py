@@ -4,7 +4,6 @@ from __future__ import annotations
 
 from dataclasses import replace
 
-from bench.guard import Refused
 from bench.results import Session
 from bench.session import ETCD, NATIVE, ZETCD, Options, run_rounds
 from bench.workloads import BY_NAME, Workload, delayed_name
@@ -19,7 +18,7 @@ def _delayed(delay_ms: int) -> Workload:
 
 
 #: The workloads, keyed by the milliseconds that are added to each sync. Each gets new clusters.
-WORKLOADS = {delay: _delayed(delay) for delay in (0, 1, 10, 100)}
+WORKLOADS = {delay: _delayed(delay) for delay in (0, 1, 10, 30, 100, 300, 1000)}
 
 
 def comparable(systems: tuple[str, ...]) -> tuple[str, ...]:
@@ -28,19 +27,13 @@ def comparable(systems: tuple[str, ...]) -> tuple[str, ...]:
 
 
 def run_fsync(session: Session, options: Options) -> None:
-    """Measure each system at each delay.
-
-    Raises:
-        Refused: no run gave a valid result.
-    """
+    """Measure each system at each delay."""
     options = replace(options, systems=comparable(options.systems))
     if ZETCD in session.absent:
         session.notes.append(WITHOUT_GO)
     runs = options.rounds * len(WORKLOADS) * len(options.systems)
-    options.say(f"bench: measuring {runs} new clusters for {options.seconds:g} s each")
+    options.say(f"bench: measuring {runs} new clusters for at least {options.seconds:g} s each")
     run_rounds(session, list(WORKLOADS.values()), options)
-    if all(each.void for each in session.measurements):
-        raise Refused("no run gave a valid result; the lines above give the reasons")
     session.notes += [f"{m.workload}, {m.system}: {m.void}" for m in session.measurements if m.void]
     if any(each.disturbances for each in session.measurements):
         session.notes.append("the machine was not quiet; the report marks the affected results")

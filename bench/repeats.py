@@ -47,6 +47,7 @@ def repeat(session: Session, disturbed: Round, measure: Measure) -> None:
     again = Session(session.started, session.command)
     measure(again, disturbed)
     session.notes += again.notes
+    session.failures += again.failures
     first, second = disturbed.measurements(session), again.measurements
     if len(second) < len(first) or _disturbed(second) >= _disturbed(first):
         session.notes.append(f"{disturbed} was disturbed, and no better when it was measured again")

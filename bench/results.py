@@ -7,7 +7,7 @@ from typing import Any, NamedTuple
 import msgspec
 
 from bench.histogram import Buckets
-from bench.sweep.cases import Case
+from bench.sweep.cases import KILL, Case
 
 
 class Report(msgspec.Struct, frozen=True):
@@ -72,6 +72,8 @@ class Usage(msgspec.Struct, frozen=True):
     #: Instructions executed in user space. Empty if this machine cannot count instructions.
     instructions: dict[str, int] = {}
     noise: Noise = Noise()
+    #: The share of the machine's CPU time that nothing used, or None if it was not measured.
+    idle_share: float | None = None
 
 
 class Measurement(msgspec.Struct, frozen=True):
@@ -132,6 +134,8 @@ class SweepSetup(NamedTuple):
     keys: int = 0
     rate: float = 0.0
     clients: int = 0
+    #: Whether the results belong in the README.
+    is_overview: bool = False
 
 
 class SweepPoint(msgspec.Struct, frozen=True):
@@ -156,6 +160,13 @@ class SweepPoint(msgspec.Struct, frozen=True):
     written_bytes_per_second: float = 0.0
     new_segments: int = 0
     new_checkpoints: int = 0
+    #: The share of the machine's CPU time that nothing used during the fault, or None if it was not measured.
+    idle_share: float | None = None
+
+    @property
+    def failed_calls(self) -> int:
+        """Return the number of failed calls, without those of a client whose only member was killed."""
+        return sum(self.calls.failed[1:] if self.case.fault == KILL else self.calls.failed)
 
     @property
     def elections(self) -> int:
@@ -214,6 +225,8 @@ class Session(msgspec.Struct):
     scenarios: list[ScenarioRun] = []
     #: Notes about anything that did not go as planned.
     notes: list[str] = []
+    #: The clusters and clients that failed. A session with failures exits with an error, and cannot be published.
+    failures: list[str] = []
     #: Whether clients and peers used mutual TLS.
     is_tls: bool = False
 

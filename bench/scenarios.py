@@ -126,6 +126,8 @@ def run_scenarios(session: Session, names: list[str], size: Size, options: Optio
                     return
                 run = _run_one(name, system, number, size, options)
                 session.scenarios.append(run)
+                if run.failure:
+                    session.failures.append(f"{name}, {system}: {run.failure}")
                 options.say(f"  {number + 1} {name:<20}{system:<8}{run.figures or run.failure}")
 
 

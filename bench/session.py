@@ -16,7 +16,7 @@ from pathlib import Path
 import msgspec
 
 from bench import builds, tls
-from bench.accounting import Account
+from bench.accounting import Account, IdleMeter
 from bench.drivers import DriverFailed, load_keys, run_go, run_native
 from bench.guard import ROOT, RUNS_DIR, Directory
 from bench.machine import machine_facts, versions
@@ -101,11 +101,11 @@ def start_cluster(system: str, options: Options, members: int = MEMBERS) -> Clus
 
 @contextmanager
 def noting_failures(session: Session, options: Options, what: str) -> Iterator[None]:
-    """Suppress cluster and client failures, and record them in the session notes."""
+    """Suppress cluster and client failures, and record them in the session."""
     try:
         yield
     except (ClusterFailed, DriverFailed) as error:
-        session.notes.append(f"{what}: {error}")
+        session.failures.append(f"{what}: {error}")
         options.say(f"  {what}: FAILED: {error}")
 
 
@@ -218,9 +218,10 @@ def measure(
     before = cluster.counts() if isinstance(cluster, ZetcdCluster) else {}
     with options.meter.watching():
         account.start()
+        idle = IdleMeter()
         report = run_driver(spec, workload, is_native=is_native)
-        usage = account.stop()
-    usage = msgspec.structs.replace(usage, noise=options.meter.noise)
+        idle_share, usage = idle.share(), account.stop()
+    usage = msgspec.structs.replace(usage, noise=options.meter.noise, idle_share=idle_share)
     if isinstance(cluster, ZetcdCluster):
         usage = msgspec.structs.replace(usage, batches=batches_between(before, cluster.counts()))
     void = void_of(report, leader_before=leader, leader_after=cluster.leader())

@@ -77,6 +77,15 @@ def lines_of(session: Session, *, reference: str = "etcd") -> list[Line]:
     ]
 
 
+def missing_results(session: Session) -> list[str]:
+    """Describe each workload for which a system had no valid round."""
+    return [
+        f"{line.workload}, {line.system}: no valid result ({'; '.join(line.doubts)})"
+        for line in lines_of(session)
+        if line.rate is None
+    ]
+
+
 def line_of(
     measurements: Sequence[Measurement], workload: str, system: str, reference: str
 ) -> Line:

@@ -13,6 +13,10 @@ from bench.results import Spec
 
 SEED = 20_260
 _CONNECTIONS_MAX = 100
+#: Responses arrive in bursts, and a put can take several syncs. Above these delays, a run and its warm-up therefore
+#: grow in proportion to the delay.
+_LONGER_RUN_MS = 400
+_LONGER_WARMUP_MS = 200
 
 
 @dataclass(frozen=True)
@@ -42,14 +46,15 @@ class Workload:
         return float(self.settings.get("rate", 0.0))
 
     def spec(self, endpoints: list[str], *, seconds: float, warmup: float) -> Spec:
-        """Return the load generator spec for this workload."""
+        """Return the load generator spec for this workload. With very slow syncs, it runs longer than requested."""
+        delay = self.sync_delay_ms or 0
         return {
             "kind": self.kind,
             "endpoints": endpoints,
             "clients": self.clients,
             "connections": min(self.clients, _CONNECTIONS_MAX),
-            "seconds": seconds,
-            "warmup_seconds": warmup,
+            "seconds": seconds * max(1, delay / _LONGER_RUN_MS),
+            "warmup_seconds": warmup * max(1, delay / _LONGER_WARMUP_MS),
             "seed": SEED,
             "key_bytes": 16,
             "value_bytes": 256,

@@ -23,6 +23,7 @@ from rich.console import Console
 from rich.table import Table
 
 from bench.large_calls import LEASE, Api
+from bench.systems import ClusterFailed
 from bench.systems.lone_member import TXN_OPS_MAX, LoneMember
 from zetcd.gateway.etcd.proto import rpc_pb2 as pb
 
@@ -133,6 +134,7 @@ def main():
         ) as member,
         contextlib.closing(http.client.HTTPConnection(member.address, timeout=60)) as connection,
     ):
+        pids = member.pids()
         print(f"putting {options.keys:,} keys", file=sys.stderr)
         with Api(member.address) as api:
             fill(api, options.keys)
@@ -146,3 +148,5 @@ def main():
                 for pages in (0, _PAGES)
             )
             print(f"% of a core: {idle:.2f} idle, {busy:.2f} with {_PAGES} pages", flush=True)
+        if pids - member.pids():
+            raise ClusterFailed("one of the member's processes exited")

@@ -122,8 +122,6 @@ def _show(runs: list[Run], options: argparse.Namespace) -> None:
     for row in rows:
         table.add_row(*row)
     Console(width=max(100, Console().width), markup=False).print(table)
-    if published := [run for run in runs if run.system not in options.build]:
-        _save(published, options)
 
 
 def _save(runs: list[Run], options: argparse.Namespace) -> None:
@@ -184,7 +182,7 @@ def _choose_systems(parser: argparse.ArgumentParser, options: argparse.Namespace
         parser.error(f"no such system: {unknown[0]!r}; choose from {', '.join(known)}")
 
 
-def _measure(options: argparse.Namespace, stack: ExitStack) -> None:
+def _measure(options: argparse.Namespace, stack: ExitStack) -> list[Run]:
     if missing := device_missing():
         raise Refused(missing)
     runs = [
@@ -199,6 +197,7 @@ def _measure(options: argparse.Namespace, stack: ExitStack) -> None:
             _step([run for run in runs if run.is_up], delay, options.seconds)
     finally:
         _show(runs, options)
+    return runs
 
 
 def main() -> int:
@@ -206,10 +205,12 @@ def main() -> int:
     options = arguments()
     try:
         with only_one(), interruptible(), ExitStack() as stack:
-            _measure(options, stack)
+            runs = _measure(options, stack)
     except (Refused, ClusterFailed) as error:
         _say(f"bench: {error}")
         return 1
     except KeyboardInterrupt:
         return 130
+    if published := [run for run in runs if run.system not in options.build]:
+        _save(published, options)
     return 0

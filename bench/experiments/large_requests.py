@@ -27,6 +27,7 @@ from rich.console import Console
 from rich.table import Table
 
 from bench.large_calls import CALLS, LEASE, Api, Call, fill, wait_for_end_of_lease
+from bench.systems import ClusterFailed
 from bench.systems.lone_member import LoneMember
 
 _SMALL_LEASE: Final = 99
@@ -160,7 +161,7 @@ def arguments() -> argparse.Namespace:
 
 def main() -> None:
     """Run the benchmark and print a table of results."""
-    options = arguments()
+    options, replaced = arguments(), 0
     table = Table(
         "call", "keys", "system", "s", "MiB", "put waits, ms", "probe waits, ms", "outcome"
     )
@@ -174,6 +175,9 @@ def main() -> None:
                     row = [call.name, str(keys), system, *result.cells()]
                     print(*row, file=sys.stderr)
                     rows.append((CALLS.index(call), len(rows), row))
+                    replaced += result.replaced
     for _, _, row in sorted(rows):
         table.add_row(*row)
     Console(width=max(120, Console().width), markup=False).print(table)
+    if replaced:
+        raise ClusterFailed(f"{replaced} of the members' processes exited; the table shows when")

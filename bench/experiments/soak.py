@@ -20,6 +20,7 @@ from bench.guard import ROOT, interruptible, only_one
 from bench.soak.report import report
 from bench.soak.run import Options, Soak
 from bench.soak.samples import FILE_NAME
+from bench.systems import ClusterFailed
 
 
 def positive(text: str) -> float:
@@ -42,9 +43,19 @@ def _parser() -> argparse.ArgumentParser:
     return parser
 
 
-def main() -> None:
-    """Run the soak test and print a report, even if the test was interrupted."""
-    parser = _parser()
+def _run(options: Options) -> int:
+    try:
+        with suppress(KeyboardInterrupt), only_one(), interruptible():
+            Soak(options).run()
+    except ClusterFailed as error:
+        print(f"bench: {error}", file=sys.stderr)
+        return 1
+    return 0
+
+
+def main() -> int:
+    """Run the soak test and print a report, even if the test failed or was interrupted."""
+    parser, code = _parser(), 0
     chosen = vars(parser.parse_args())
     directory = chosen.pop("report")
     if directory is None:
@@ -55,8 +66,8 @@ def main() -> None:
             parser.error(f"--output: {directory} holds the samples of another run")
         directory.mkdir(parents=True, exist_ok=True)
         print(f"To see the results so far: {parser.prog} --report {directory}", file=sys.stderr)
-        with suppress(KeyboardInterrupt), only_one(), interruptible():
-            Soak(Options(**chosen | {"program": Path(program)})).run()
+        code = _run(Options(**chosen | {"program": Path(program)}))
     if not (directory / FILE_NAME).exists():
         parser.error(f"{directory} holds no samples")
     report(directory)
+    return code

@@ -18,7 +18,8 @@ import psutil
 
 from bench import tls
 from bench.memory import memory_of, tmpfs_bytes_of
-from bench.systems.member import MemberProcess
+from bench.systems import ClusterFailed
+from bench.systems.member import MemberProcess, dead_actors
 from zetcd.client import Client
 from zetcd.errors import ZetcdError
 from zetcd.runtime.lmdb.memory_directory import remove_orphans
@@ -113,8 +114,13 @@ class Member:
         raise RuntimeError(f"{self.name} does not serve:\n{self._log.read_text()[-2000:]}")
 
     def kill(self) -> None:
-        """Simulate a machine crash by killing all of the member's processes and discarding any in-memory store."""
+        """Simulate a machine crash by killing all of the member's processes and discarding any in-memory store.
+
+        Raises:
+            ClusterFailed: the member or one of its actors had already exited.
+        """
         if self._process is not None:
+            has_failed = self._process.poll() is not None or dead_actors(self._log)
             processes = self._process.tree()
             with suppress(ProcessLookupError):
                 os.killpg(self._process.pid, signal.SIGKILL)
@@ -122,6 +128,8 @@ class Member:
             self._process = None
             psutil.wait_procs(processes, timeout=5)
             remove_orphans(abandoned=self.data_dir.resolve())
+            if has_failed:
+                raise ClusterFailed(f"{self.name} lost a process:\n{self._log.read_text()[-2000:]}")
 
     def file_bytes(self) -> int:
         """Return the disk space used by the member's files."""

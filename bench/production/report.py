@@ -10,7 +10,7 @@ from bench.production import parts
 from bench.production.parts import Figures, Plan, Row
 from bench.report.curve import SYSTEMS
 from bench.report.manual import markdown, markdown_rows
-from bench.report.tables import number, ratio
+from bench.report.tables import NOTHING, number, ratio
 from bench.session import ETCD, ZETCD
 from bench.summary import Spread
 
@@ -36,7 +36,8 @@ def _cell(rounds: Rounds, row: Row, system: str) -> str:
 
 def _ratio(rounds: Rounds, row: Row, other: str) -> str:
     pairs = [] if row.is_count else [(each[ZETCD][row], each[other][row]) for each in rounds]
-    return ratio(Spread.of([ours / theirs for ours, theirs in pairs if 0 < theirs < math.inf]))
+    ratios = [ours / theirs for ours, theirs in pairs if 0 < theirs < math.inf]
+    return NOTHING if math.inf in ratios else ratio(Spread.of(ratios))
 
 
 def comparison(part: str, rounds: Rounds, plan: Plan) -> Iterator[tuple[str, ...]]:

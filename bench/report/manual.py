@@ -4,12 +4,14 @@ from __future__ import annotations
 
 from collections.abc import Iterable, Iterator, Sequence
 
+from bench.fsync import WORKLOADS
 from bench.report.curve import SYSTEMS, curve_tables
-from bench.report.fsync import fsync_table
-from bench.report.sweep import case_in_words, latency_cell, setup_in_words
+from bench.report.fsync import fsync_table, ratios_of
+from bench.report.sweep import case_in_words, idle_cell, latency_cell, setup_in_words
 from bench.report.tables import NAMES, NOTHING, number
 from bench.results import Session, SweepPoint
 from bench.summary import lines_of
+from bench.sweep.cases import OVERVIEW, cases_by_system
 from bench.workloads import BY_NAME
 
 Row = Sequence[str]
@@ -18,10 +20,8 @@ _SWEEP_COLUMNS = {
     "Median put": latency_cell("put p50"),
     "Median get": latency_cell("get p50"),
     "99th percentile": latency_cell("p99"),
-    "Failed calls": lambda point: f"{sum(point.calls.failed):,}",
+    "Failed calls": lambda point: f"{point.failed_calls:,}",
 }
-#: The sweep cases that the README shows, and the column that it shows for each.
-_OVERVIEW = {"leader:stall:60": "Failed calls", "all:100ms": "Median put", "healthy": "Median put"}
 _PROTOCOLS = ("etcd", "zetcd", "zetcd-native")
 
 
@@ -44,9 +44,14 @@ def for_both(*headings: str) -> list[str]:
 
 def blocks_of(session: Session) -> dict[str, str]:
     """Return the Markdown blocks that a session contributes to the documentation, keyed by marker name."""
+    if session.failures:
+        return {}
     if table := fsync_table(session):
         text = f"{table.title}:\n\n{markdown(table.columns, table.rows)}"
-        return {"fsync": text} if set(SYSTEMS) <= set(table.columns) else {}
+        is_complete = ratios_of(session).keys() == WORKLOADS.keys()
+        return {"fsync": text} if is_complete else {}
+    if session.sweep_setup.is_overview:
+        return _overview_blocks(session)
     if session.sweep:
         return _sweep_blocks(session)
     if session.curve:
@@ -60,7 +65,6 @@ def _sweep_blocks(session: Session) -> dict[str, str]:
     limited = [each for each in session.sweep if each.case.fault == "iops"]
     slow = [each for each in session.sweep if each.case.fault != "iops"]
     return {
-        "overview": markdown_rows(_overview_rows(session)),
         "disk-setup": setup_in_words(session),
         "slow-disks": markdown(columns, _sweep_rows(slow)),
         "cloud-disks": markdown(columns, _sweep_rows(limited)),
@@ -76,18 +80,28 @@ def _sweep_rows(points: Sequence[SweepPoint]) -> Iterator[Row]:
             yield (case_in_words(case), f"{case.seconds:g}", *cells)
 
 
-def _overview_rows(session: Session) -> Iterator[Row]:
-    """Yield the README's rows. If a case ran several times, its longest run counts."""
-    points = sorted(session.sweep, key=lambda point: point.case.seconds)
-    found = {(str(each.case), each.system): each for each in points}
-    load = f"3 members, {session.sweep_setup.rate:,.0f} calls/s"
-    for name, column in _OVERVIEW.items():
-        pair = [found.get((name, system)) for system in SYSTEMS]
-        if all(pair):
-            case = pair[0].case
-            disks = case_in_words(case) if case.who else "healthy disks"
-            label = f"{column} with {disks}{'' if case.is_outage else ', ms'}"
-            yield (label, load, *map(_SWEEP_COLUMNS[column], pair))
+def _overview_blocks(session: Session) -> dict[str, str]:
+    """Return the README's rows and their conditions, or nothing unless both systems ran every case."""
+    found = {(each.case, each.system): each for each in session.sweep}
+    cases = cases_by_system([OVERVIEW], SYSTEMS, 0, 0)[SYSTEMS[0]]
+    pairs = [[found.get((case, system)) for system in SYSTEMS] for case in reversed(cases)]
+    if not all(map(all, pairs)):
+        return {}
+    rate = f"{session.sweep_setup.rate:,.0f}"
+    timed = zip(*(pair for pair in pairs if pair[0].case.is_delay), strict=True)
+    theirs, ours = (idle_cell(min(own, key=lambda point: point.idle_share)) for own in timed)
+    return {
+        "overview": markdown_rows(_overview_row(p, f"3 members, {rate} calls/s") for p in pairs),
+        "light-load": f"The README's latencies come from {rate} calls per second, which left at least {theirs} "
+        f"of the CPU idle with etcd and {ours} with zetcd.",
+    }
+
+
+def _overview_row(pair: Sequence[SweepPoint], load: str) -> Row:
+    case = pair[0].case
+    column, unit = ("Failed calls", "") if case.is_outage else ("Median put", ", ms")
+    fault = case_in_words(case) if case.who else "healthy disks"
+    return (f"{column} with {fault}{unit}", load, *map(_SWEEP_COLUMNS[column], pair))
 
 
 def _curve_blocks(session: Session) -> dict[str, str]:

@@ -25,6 +25,7 @@ def page_of(session: Session, tables: Sequence[Table], plots: Mapping[str, str])
         f"<style>{_STYLE}</style></head><body>",
         "<h1>zetcd beside etcd</h1>",
         f"<p>{escape(session.started)}, made with <code>{escape(session.command)}</code></p>",
+        *(f"<p><strong>Failed:</strong> {escape(each)}</p>" for each in session.failures),
         _facts("Machine", session.machine),
         _facts("Versions", session.versions),
         *(

@@ -13,13 +13,14 @@ from typing import TYPE_CHECKING
 
 from bench.curve import LIMIT_MS, SETUPS
 from bench.report.curve import KINDS, SYSTEMS, compare, curves_of, figure_at
-from bench.report.fsync import fsync_plot, rates_of, with_dark_theme
+from bench.report.fsync import rates_of
+from bench.report.panels import fsync_panel, stall_panel, with_dark_theme
 from bench.report.sweep import DISKS, VARIANTS
 from bench.report.tables import NAMES
 from bench.results import CurvePoint, Session, SweepPoint
 from bench.summary import Line, lines_of
 from bench.sweep.calls import DEADLINE_SECONDS
-from bench.sweep.cases import SINGLE, Case
+from bench.sweep.cases import KILL, OVERVIEW, SINGLE, Case
 
 if TYPE_CHECKING:
     from matplotlib.axes import Axes
@@ -48,10 +49,24 @@ def write_plots(session: Session, directory: Path) -> dict[str, Path]:
     # Keep SVG text as text rather than paths, and make the output reproducible.
     mpl.rcParams.update({"svg.fonttype": "none", "svg.hashsalt": "zetcd", "font.size": 9})
     if rates_of(session):
-        svg = _write(fsync_plot(session), directory / "fsync")
-        svg.write_text(with_dark_theme(svg.read_text()))
-        return {"Throughput against fsync latency": svg}
+        panel = _write_panel(fsync_panel(session), directory / "fsync")
+        return {"Throughput against fsync latency": panel}
+    if session.sweep_setup.is_overview and (stalled := _first_stall(session)):
+        panel = _write_panel(stall_panel(session, stalled), directory / OVERVIEW)
+        return {"A stall": panel}
     return _write_others(session, directory)
+
+
+def _write_panel(figure: Figure, path: Path) -> Path:
+    svg = _write(figure, path)
+    svg.write_text(with_dark_theme(svg.read_text()))
+    return svg
+
+
+def _first_stall(session: Session) -> list[SweepPoint]:
+    """Return each system's point for the first case that blocked a disk."""
+    stalled = [point for point in session.sweep if point.timeline and point.case.fault != KILL]
+    return [point for point in stalled if point.case == stalled[0].case]
 
 
 def _write_others(session: Session, directory: Path) -> dict[str, Path]:
@@ -72,9 +87,8 @@ def _write_others(session: Session, directory: Path) -> dict[str, Path]:
         drawn["Latency against load"] = ("curve", _latency_curves(session.curve))
     if any(point.case.is_delay and point.case.amount for point in session.sweep):
         drawn["Slow disks"] = ("slow-disk", _sweep(session))
-    if stalled := [point for point in session.sweep if point.timeline]:
-        first = [point for point in stalled if point.case == stalled[0].case]
-        drawn["A stall"] = ("stall", _stall(first))
+    if stalled := _first_stall(session):
+        drawn["A stall"] = ("stall", _stall(stalled))
     return {title: _write(figure, directory / name) for title, (name, figure) in drawn.items()}
 
 

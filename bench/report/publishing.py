@@ -20,6 +20,7 @@ import msgspec
 
 from bench.guard import ROOT
 from bench.machine import machine_facts, name_of_machine, versions
+from bench.report.panels import stacked
 from bench.results import Session
 
 #: The output directory, which is ignored by git. `publish` copies the files worth keeping to bench/results.
@@ -29,7 +30,12 @@ NOT_MEASURED = "The published run did not measure this."
 _PUBLISHED = "bench/results"
 _DOCUMENTS = ("README.md", "docs/performance.md")
 #: The plots used in the documentation, keyed by the part of the benchmark that produces them.
-_PLOTS = {"fsync": ("fsync.svg",), "curve": ("curve.svg",), "sweep": ("slow-disk.svg", "stall.svg")}
+_PLOTS = {"curve": ("curve.svg",), "sweep": ("slow-disk.svg", "stall.svg")}
+#: The panels of the README's picture, from the top, keyed by part. They are kept so that one can be measured again.
+_PANELS = {"fsync": "fsync.svg", "overview": "overview.svg"}
+_PICTURE = "docs/images/overview.svg"
+#: Matches the header of a table.
+_HEADER = re.compile(r"^\|.*(?=\n\| --)", re.MULTILINE)
 _BLOCK = re.compile(r"(<!-- bench: ([\w-]+) -->).*?(<!-- bench: end -->)", re.DOTALL)
 
 
@@ -45,6 +51,18 @@ class Summary(msgspec.Struct, frozen=True):
     is_tls: bool = False
     #: The machine, as the README names it.
     machine: str = ""
+
+    @property
+    def release(self) -> str:
+        """The version of zetcd that was measured."""
+        return self.conditions.partition("compared zetcd ")[2].partition(" ")[0]
+
+    def block(self, name: str) -> str:
+        """Return a block, with the release in each of the README's rows or in the header of a table."""
+        if name.startswith("overview"):
+            return "\n".join(f"{row} {self.release} |" for row in self.blocks[name])
+        text, named = "\n".join(self.blocks[name]), f"zetcd {self.release}"
+        return _HEADER.sub(lambda header: header[0].replace("zetcd", named), text)
 
 
 def directory_of(part: str) -> Path:
@@ -112,7 +130,7 @@ def publish(directory: Path, root: Path) -> list[Path]:
     if not names:
         raise ValueError(
             f"no results in {directory}: expected {SUMMARY} in a directory such as curve/ or sweep/; "
-            "`python -m bench report` writes it from results.json"
+            "`python -m bench report` writes it from results.json, if the run measured both systems without a failure"
         )
     written = []
     if directory.resolve() != (root / _PUBLISHED).resolve():
@@ -129,7 +147,8 @@ def publish(directory: Path, root: Path) -> list[Path]:
 def _keep(run: Path, target: Path) -> Path:
     shutil.rmtree(target, ignore_errors=True)
     target.mkdir(parents=True)
-    for file in (run / SUMMARY, *run.glob("*.csv")):
+    panels = run.glob(_PANELS[run.name]) if run.name in _PANELS else ()
+    for file in (run / SUMMARY, *run.glob("*.csv"), *panels):
         shutil.copy(file, target)
     return target
 
@@ -142,23 +161,38 @@ def _keep_plot(plot: Path, target: Path) -> list[Path]:
 
 
 def documents(root: Path) -> dict[Path, str]:
-    """Return the text of each document with the published results inserted."""
-    parts = _summaries(root / _PUBLISHED).values()
-    blocks = {name: "\n".join(lines) for part in parts for name, lines in part.blocks.items()}
+    """Return the text of each document with the published results inserted, and that of the README's picture."""
+    summaries = _summaries(root / _PUBLISHED)
+    if sweep := summaries.get("sweep"):
+        # Up to 0.8.0, the saturating sweep also wrote rows for the README.
+        sweep.blocks.pop("overview", None)
+    parts = summaries.values()
+    blocks = {name: part.block(name) for part in parts for name in part.blocks}
     for name in sorted(each for each in blocks if "/" in each):
         marker = name.partition("/")[0]
         blocks[marker] = f"{blocks.get(marker, '')}\n\n{blocks[name]}".lstrip()
     blocks["overview"] = _overview(parts, blocks.get("overview", ""))
     blocks["commands"] = _commands(parts)
-    return {root / name: replaced((root / name).read_text(), blocks, name) for name in _DOCUMENTS}
+    blocks["caption"] = _caption(summaries[each] for each in _PANELS if each in summaries)
+    texts = {root / name: replaced((root / name).read_text(), blocks, name) for name in _DOCUMENTS}
+    files = (root / _PUBLISHED / part / name for part, name in _PANELS.items())
+    if panels := [file.read_text() for file in files if file.exists()]:
+        texts[root / _PICTURE] = stacked(panels)
+    return texts
+
+
+def _machines(parts: Iterable[Summary]) -> str:
+    return " or ".join(sorted({part.machine for part in parts}))
+
+
+def _caption(parts: Iterable[Summary]) -> str:
+    return f"*Three members on {_machines(parts)}; [method and noise](docs/performance.md#method).*"
 
 
 def _overview(parts: Iterable[Summary], rows: str) -> str:
     """Join the rows of several parts under one header, which names their machines."""
-    machines = {p.machine for p in parts if any(name.startswith("overview") for name in p.blocks)}
-    header = (
-        f"| On {' or '.join(sorted(machines))} | Load | etcd | zetcd |\n| --- | --- | --: | --: |\n"
-    )
+    machines = _machines(p for p in parts if any(name.startswith("overview") for name in p.blocks))
+    header = f"| On {machines} | Load | etcd | zetcd | Release |\n| --- | --- | --: | --: | --- |\n"
     return header + rows.replace("\n\n", "\n") if rows else NOT_MEASURED
 
 

@@ -7,7 +7,7 @@ from collections.abc import Callable, Iterable, Mapping, Sequence
 from bench.report.tables import NOTHING, Table, number
 from bench.results import Session, SweepPoint
 from bench.sweep.calls import DEADLINE_SECONDS, GRACE_SECONDS
-from bench.sweep.cases import HEALTHY, SINGLE, Case
+from bench.sweep.cases import HEALTHY, KILL, SINGLE, Case
 
 DISKS = {
     "leader": "the leader's disk",
@@ -37,6 +37,11 @@ def latency_cell(name: str) -> Callable[[SweepPoint], str]:
     return cell
 
 
+def idle_cell(point: SweepPoint) -> str:
+    """Format the share of the CPU that was idle."""
+    return NOTHING if point.idle_share is None else f"{point.idle_share:.0%}"
+
+
 def _restart(part: int) -> Callable[[SweepPoint], str]:
     return lambda point: number(point.restart_seconds[part]) if point.restart_seconds else NOTHING
 
@@ -62,6 +67,7 @@ _RESOURCES: _Columns = {
     "exits": lambda point: point.exits,
     "stop, s": _restart(0),
     "start, s": _restart(1),
+    "idle CPU": idle_cell,
 }
 _DISK: _Columns = {
     "requests/s": lambda point: number(point.requests_per_second),
@@ -75,7 +81,7 @@ _TABLES = {
         "Failed calls of the clients that know one member, and of the client that knows all",
         _FAILURES,
     ),
-    "resources": ("Memory of member 0 in MB, and a restart", _RESOURCES),
+    "resources": ("Memory of member 0 in MB, a restart, and the machine's CPU", _RESOURCES),
     "disk": ("Use of member 0's disk", _DISK),
 }
 
@@ -141,6 +147,8 @@ def case_in_words(case: Case) -> str:
     """Return the name used for a case in the manual."""
     if case.fault == HEALTHY:
         return ("a healthy one-member cluster" if case.who else "healthy") + VARIANTS[case.variant]
+    if case.fault == KILL:
+        return f"a killed {case.who}"
     if case.is_outage:
         return f"a {case.seconds:g} s {case.fault} of {DISKS[case.who]}"
     return f"{case.amount:,} {_UNITS[case.fault]} on {DISKS[case.who]}{VARIANTS[case.variant]}"

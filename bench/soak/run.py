@@ -54,6 +54,7 @@ class Soak:
         """Write the configuration files without starting any processes."""
         self._options = options
         self._cluster = zetcd_cluster(Directory("soak"), options.base_port)
+        self._cluster.expects_dead_actors = True
         self._home = self._cluster.directory.path
         for path in self._home.glob("*/config.toml"):
             path.write_text(_SETTINGS + path.read_text())

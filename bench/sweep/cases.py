@@ -7,6 +7,10 @@ from collections.abc import Sequence
 from typing import NamedTuple
 
 HEALTHY = "healthy"
+#: Kills member 0, and starts it again when the case ends.
+KILL = "kill"
+#: The group of cases that the README shows.
+OVERVIEW = "overview"
 #: Selects a cluster of one member instead of three.
 SINGLE = "single"
 #: What a case can add to its fault: another program on the disk, cache flushes that take as long as a request, a
@@ -28,7 +32,8 @@ GROUPS = {
     "long-stall": "follower:stall:600",
     "majority": "two:stall all:stall",
     "iops": "all:3000iops all:500iops all:100iops",
-    # The cases of performance.md. Those that the README shows last a minute.
+    OVERVIEW: "healthy:60 all:100ms:60 leader:stall:60 leader:kill:10",
+    # The cases of performance.md.
     "published": "healthy:60 leader:10ms leader:100ms leader:1000ms all:10ms all:100ms:60 all:1000ms "
     "all:10ms+neighbour all:100ms+neighbour iops leader:stall:60 single",
     "targets": "one-disk long-stall leader:stall@zetcd-disk majority iops",
@@ -36,17 +41,18 @@ GROUPS = {
 DEFAULT = ("delays", "iops", "leader:stall")
 _CASE = re.compile(
     rf"(?:(?:(?P<single>{SINGLE}):)?healthy|(?P<who>{'|'.join(MEMBERS_OF)}):"
-    r"(?:(?P<amount>[1-9]\d*)(?P<unit>ms|iops|MBps)|(?P<outage>stall|freeze)))"
+    r"(?:(?P<amount>[1-9]\d*)(?P<unit>ms|iops|MBps)|(?P<outage>stall|freeze|kill)))"
     rf"(?:\+(?P<variant>{'|'.join(VARIANTS)}))?(?::(?P<seconds>[1-9]\d*))?"
 )
 
 
 class Case(NamedTuple):
-    """A disk fault that is applied to one or more members."""
+    """A fault that is applied to one or more members."""
 
     #: A key in `MEMBERS_OF`, or an empty string for three members with healthy disks.
     who: str = ""
-    #: The type of fault: ``ms`` (a delay per I/O request), ``iops``, ``MBps``, ``stall``, ``freeze`` or `HEALTHY`.
+    #: The type of fault: ``ms`` (a delay per I/O request), ``iops``, ``MBps``, ``stall``, ``freeze``, `KILL` or
+    #: `HEALTHY`.
     fault: str = HEALTHY
     #: The delay in milliseconds, or the limit in I/O requests or megabytes per second.
     amount: int = 0
@@ -78,7 +84,7 @@ class Case(NamedTuple):
     @property
     def is_outage(self) -> bool:
         """Whether the fault blocks all writes to the affected disks."""
-        return self.fault in ("stall", "freeze")
+        return self.fault in ("stall", "freeze", KILL)
 
     @property
     def is_delay(self) -> bool:
@@ -121,12 +127,14 @@ def _case(name: str, seconds: float, outage_seconds: float) -> Case:
     if parts is None:
         raise ValueError(
             f"no such case: {name!r}; write {HEALTHY}, a group ({', '.join(GROUPS)}) or WHO:FAULT[+VARIANT][:SECONDS], "
-            f"where WHO is one of {', '.join(MEMBERS_OF)}, FAULT is like 100ms, 500iops, 10MBps, stall or freeze, "
-            f"and VARIANT is one of {', '.join(VARIANTS)}"
+            f"where WHO is one of {', '.join(MEMBERS_OF)}, FAULT is like 100ms, 500iops, 10MBps, stall, freeze or "
+            f"{KILL}, and VARIANT is one of {', '.join(VARIANTS)}"
         )
     variant = parts["variant"] or ""
     if variant and parts["outage"]:
         raise ValueError(f"no such case: {name!r}; a {parts['outage']} has no variants")
+    if parts["outage"] == KILL and parts["who"] not in ("leader", "follower"):
+        raise ValueError(f"no such case: {name!r}; only the leader or a follower can be killed")
     if variant == "flush" and parts["unit"] != "ms":
         raise ValueError(f"no such case: {name!r}; +flush needs a delay such as 100ms")
     lasts = float(parts["seconds"] or (outage_seconds if parts["outage"] else seconds))

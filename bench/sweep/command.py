@@ -10,10 +10,14 @@ from pathlib import Path
 from bench import builds
 from bench.results import Session
 from bench.session import ETCD, ZETCD, Options
-from bench.sweep.cases import DEFAULT, GROUPS, cases_by_system
+from bench.sweep.cases import DEFAULT, GROUPS, OVERVIEW, cases_by_system
 from bench.sweep.rig import ON_DISK, STORES_DIR, Setup, filled
 from bench.sweep.run import SweepPlan, run_sweep
 from bench.systems.device import FILE_SYSTEMS
+
+_RATE = 500.0
+#: This load leaves a third of two small cores idle.
+_OVERVIEW_RATE = 100.0
 
 
 def add_arguments(parser: argparse.ArgumentParser) -> None:
@@ -26,9 +30,10 @@ def add_arguments(parser: argparse.ArgumentParser) -> None:
         help="healthy, WHO:FAULT[+VARIANT][:SECONDS] such as all:500iops, single:100ms+neighbour or two:stall:30, "
         f"or a group: {', '.join(GROUPS)}; default: {' '.join(DEFAULT)}",
     )
-    add("--stall-seconds", type=float, default=60.0, help="how long a stall or a freeze lasts")
+    add("--stall-seconds", type=float, default=60.0, help="how long a stall, freeze or kill lasts")
     add("--keys", type=int, default=150_000, help="values like pods in the store")
-    add("--rate", type=float, default=500.0, help="independent calls a second")
+    rates = f"default: {_RATE:g}, or {_OVERVIEW_RATE:g} for {OVERVIEW}"
+    add("--rate", type=float, help=f"independent calls a second; {rates}")
     add("--clients", type=int, default=100, help="closed loops that measure the throughput")
     add("--file-system", choices=FILE_SYSTEMS, default=FILE_SYSTEMS[0])
     builds.add_argument(parser)
@@ -37,12 +42,19 @@ def add_arguments(parser: argparse.ArgumentParser) -> None:
     parser.set_defaults(systems=f"{ETCD},{ZETCD}")
 
 
+def is_overview(arguments: argparse.Namespace) -> bool:
+    """Return whether the arguments select exactly the README's cases."""
+    return arguments.cases == [OVERVIEW]
+
+
 def work_of(arguments: argparse.Namespace) -> Callable[[Session, Options], None]:
     """Validate the arguments and return a function that runs the requested sweep.
 
     Raises:
         ValueError: an argument is invalid.
     """
+    if arguments.rate is None:
+        arguments.rate = _OVERVIEW_RATE if is_overview(arguments) else _RATE
     for name in ("seconds", "stall_seconds", "keys", "rate", "clients"):
         if not (value := getattr(arguments, name)) > 0:
             raise ValueError(f"--{name.replace('_', '-')} is {value}; it must be above 0")
@@ -63,6 +75,9 @@ def work_of(arguments: argparse.Namespace) -> Callable[[Session, Options], None]
                 for case in own:
                     filled(system, replace(setup, members=case.members), options)
         else:
-            run_sweep(session, SweepPlan(cases, setup, arguments.rate, arguments.clients), options)
+            plan = SweepPlan(
+                cases, setup, arguments.rate, arguments.clients, is_overview(arguments)
+            )
+            run_sweep(session, plan, options)
 
     return work

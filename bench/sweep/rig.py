@@ -15,7 +15,7 @@ from bench import tls
 from bench.guard import ROOT
 from bench.session import ETCD, ZETCD, Options, start_cluster
 from bench.sweep.calls import fill
-from bench.sweep.cases import MEMBERS_OF, Case
+from bench.sweep.cases import KILL, MEMBERS_OF, Case
 from bench.sweep.neighbour import busy_neighbour
 from bench.systems import Cluster
 from bench.systems.cluster import MEMBERS
@@ -53,7 +53,7 @@ class Rig:
 
     @contextmanager
     def fault(self, case: Case) -> Iterator[None]:
-        """Apply the case's fault to the disks for the duration of the `with` block."""
+        """Apply the case's fault for the duration of the `with` block."""
         count = MEMBERS_OF.get(case.who, 0)
         with ExitStack() as stack:
             stack.callback(self.cluster.delay_syncs, 0, range(count))
@@ -63,6 +63,9 @@ class Rig:
                     stack.enter_context(busy_neighbour(device.path))
                 stack.callback(device.heal)
                 _impair(device, case)
+            if case.fault == KILL:
+                self.cluster.members[0].kill()
+                stack.callback(self.cluster.members[0].start)
             yield
 
     def usage(self) -> Usage:

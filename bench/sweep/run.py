@@ -10,13 +10,15 @@ from dataclasses import dataclass, replace
 
 import msgspec
 
+from bench.accounting import IdleMeter
 from bench.drivers import run_go
+from bench.guard import Refused
 from bench.memory import memory_of
 from bench.results import Session, SweepPoint, SweepSetup
 from bench.session import ETCD, ZETCD, Options, noting_failures, run_rounds
 from bench.summary import instrument_costs
 from bench.sweep.calls import DEADLINE_SECONDS, load, sums_of, timeline_of
-from bench.sweep.cases import HEALTHY, Case
+from bench.sweep.cases import HEALTHY, KILL, Case
 from bench.sweep.rig import Rig, Setup, started
 from bench.systems.device import device_missing
 from bench.systems.slow_disk import require_slow_disks
@@ -31,6 +33,11 @@ _MARGIN_SECONDS = 5.0
 _DELAYS_PER_LOAD = 10
 #: How long an idle case waits for the leases and the background work of the previous load to end.
 _QUIET_SECONDS = 15.0
+_OVERVIEW_IDLE_MIN = 1 / 3
+_KILL_NOTE = (
+    "for a kill, the tables include the calls, leases and watch of the client that knows only the killed member; "
+    "the total of failed calls does not"
+)
 
 
 @dataclass(frozen=True)
@@ -43,6 +50,8 @@ class SweepPlan:
     rate: float
     #: Number of closed-loop clients used to measure throughput.
     clients: int
+    #: Whether this sweep produces the README's results instead of the tables in performance.md.
+    is_overview: bool = False
 
 
 def run_sweep(session: Session, plan: SweepPlan, options: Options) -> None:
@@ -52,9 +61,11 @@ def run_sweep(session: Session, plan: SweepPlan, options: Options) -> None:
         Refused: disks cannot be slowed down on this machine.
     """
     if missing := device_missing():
+        if plan.is_overview:
+            raise Refused(f"the overview stalls a block device, but {missing}")
         plan = _with_delayed_syncs(session, plan, options, missing)
     session.sweep_setup = SweepSetup(
-        plan.setup.file_system, plan.setup.keys, plan.rate, plan.clients
+        plan.setup.file_system, plan.setup.keys, plan.rate, plan.clients, plan.is_overview
     )
     for system, cases in plan.cases.items():
         if system in session.absent:
@@ -63,12 +74,26 @@ def run_sweep(session: Session, plan: SweepPlan, options: Options) -> None:
             sized = replace(plan, setup=replace(plan.setup, members=members))
             with noting_failures(session, options, system):
                 _run_system(session, system, sized, options)
+    if any(point.case.fault == KILL for point in session.sweep):
+        session.notes.append(_KILL_NOTE)
+    if plan.is_overview:
+        session.failures += overloads(session.sweep)
+
+
+def overloads(points: Sequence[SweepPoint]) -> list[str]:
+    """Describe each point whose latency would show the queue for the CPU rather than the disks."""
+    return [
+        f"{point.case}, {point.system}: {point.idle_share:.0%} of the CPU was idle, but the README needs a third; "
+        "stop other programs, or lower --rate"
+        for point in points
+        if point.case.is_delay and point.idle_share < _OVERVIEW_IDLE_MIN
+    ]
 
 
 def _with_delayed_syncs(session: Session, plan: SweepPlan, options: Options, why: str) -> SweepPlan:
     """Restrict the plan to cases that work without a device, and measure the sync delay mechanism's overhead."""
     require_slow_disks()
-    session.notes.append(f"{why}, so only syncs are delayed; stalls and limits are left out")
+    session.notes.append(f"{why}, so only syncs are delayed; other faults are left out")
     options.say(session.notes[-1])
     untouched = replace(BY_NAME["put-1"], group="put-1", is_native=False)
     name = delayed_name(untouched.name, 0)
@@ -117,6 +142,9 @@ def _run_case(rig: Rig, case: Case, number: int, plan: SweepPlan, options: Optio
     if case.variant == "idle":
         return _measure_idle(rig, case)
     point = _measure(rig, case, number, plan, options)
+    if plan.is_overview:
+        # The remaining measurements would leave background work for the next case.
+        return point
     if not case.is_outage:
         rig.settle(leader)
         rate = _throughput(rig, case, plan, min(case.seconds, options.seconds) / 3)
@@ -142,9 +170,9 @@ def _measure(rig: Rig, case: Case, number: int, plan: SweepPlan, options: Option
     with ExitStack() as fault, load(cluster.endpoints, plan.setup.keys, plan.rate, number) as seen:
         time.sleep(margin)
         fault.enter_context(rig.fault(case))
-        began, before = time.time(), rig.usage()
+        began, before, idle = time.time(), rig.usage(), IdleMeter()
         time.sleep(case.seconds)
-        after = rig.usage()
+        after, idle_share = rig.usage(), idle.share()
         if case.is_outage:
             fault.close()
             memory = memory_of(cluster.members[0].pid)
@@ -164,6 +192,7 @@ def _measure(rig: Rig, case: Case, number: int, plan: SweepPlan, options: Option
         new_segments=new_files[".wal"],
         new_checkpoints=new_files[".snap"] + new_files[".checkpoint"],
         timeline=timeline_of(seen.calls, began) if case.is_outage else (),
+        idle_share=idle_share,
     )
 
 
@@ -208,5 +237,5 @@ def _throughput(rig: Rig, case: Case, plan: SweepPlan, seconds: float) -> float:
 def _told(point: SweepPoint, elapsed: float) -> str:
     return (
         f"{elapsed:5.0f} s  {point.case!s:<24}p99 {point.calls.latency_ms['p99'] or 0:7.1f} ms, "
-        f"{sum(point.calls.failed)} calls failed, {point.elections} elections, {point.leases_lost} leases lost"
+        f"{point.failed_calls} calls failed, {point.elections} elections, {point.leases_lost} leases lost"
     )

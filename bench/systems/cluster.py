@@ -3,13 +3,13 @@
 from __future__ import annotations
 
 import time
-from collections.abc import Callable, Iterable
+from collections.abc import Callable, Iterable, Iterator
 from types import TracebackType
 from typing import Self
 
 from bench.drivers import MemberView, ask_members, move_leader
 from bench.guard import Directory
-from bench.systems.member import Member, MemberPlan
+from bench.systems.member import Member, MemberPlan, dead_actors
 from bench.systems.slow_disk import SlowDisk
 
 MEMBERS = 3
@@ -33,6 +33,8 @@ class Cluster:
         self.system = system
         self.directory = directory
         self.start_seconds_max = _READY_SECONDS_MAX
+        #: Set this if the benchmark kills actors on purpose.
+        self.expects_dead_actors = False
         self.members = [Member(plan, directory) for plan in plans]
 
     @property
@@ -75,10 +77,16 @@ class Cluster:
         error: BaseException | None,
         trace: TracebackType | None,
     ) -> None:
-        """Stop all members and remove their directory."""
-        self._end()
+        """Stop all members and remove their directory.
 
-    def _end(self) -> None:
+        Raises:
+            ClusterFailed: a member or an actor had exited on its own at some point, even if it was started again.
+        """
+        failures = self._end()
+        if failures and error is None:
+            raise ClusterFailed(failures[0])
+
+    def _end(self) -> list[str]:
         try:
             self.delay_syncs(0, range(len(self.members)))
             # Signal all members at once. If they were stopped one at a time, the last ones would wait for a quorum that
@@ -87,8 +95,15 @@ class Cluster:
                 member.ask_to_stop()
             for member in self.members:
                 member.stop()
+            return list(self._failures())
         finally:
             self.directory.remove()
+
+    def _failures(self) -> Iterator[str]:
+        for member in self.members:
+            yield from member.unplanned_exits
+            if not self.expects_dead_actors:
+                yield from dead_actors(member.log)
 
     def view(self) -> list[MemberView]:
         """Query the status of every member."""

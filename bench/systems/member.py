@@ -39,6 +39,12 @@ def founder_flags(
     ]
 
 
+def dead_actors(log: Path) -> list[str]:
+    """Return the log lines about actors that died. The supervisor restarts them, so the member does not exit."""
+    lines = log.read_text(errors="replace").splitlines() if log.exists() else []
+    return [line for line in lines if "actor died" in line]
+
+
 class MemberProcess(subprocess.Popen[bytes]):
     """One run of a member. Leaving a ``with`` block kills it."""
 
@@ -117,6 +123,8 @@ class Member:
         self._directory = directory
         self._process: MemberProcess | None = None
         self._is_asked = False
+        #: A description of each exit that was not requested. `stop` notices such an exit.
+        self.unplanned_exits: list[str] = []
         #: To delay the member's fdatasync calls, set this before starting the member.
         self.disk: SlowDisk | None = None
         #: The file that receives the member's output.
@@ -142,12 +150,20 @@ class Member:
         """Return whether the process has exited on its own."""
         return self._process is not None and self._process.poll() is not None
 
-    def ask_to_stop(self) -> None:
-        """Send SIGTERM to request a graceful shutdown, without waiting for the member to exit."""
+    def ask_to_stop(self, number: signal.Signals = signal.SIGTERM) -> None:
+        """Send the signal that ends the member, without waiting for it to exit."""
         if self._process is not None and not self._is_asked:
             self._is_asked = True
+            if (code := self._process.poll()) is not None:
+                what = f"{self.plan.name} exited with code {code}"
+                self.unplanned_exits.append(f"{what}:\n{self.log_tail()}")
             with contextlib.suppress(ProcessLookupError):
-                self._process.send_signal(signal.SIGTERM)
+                self._process.send_signal(number)
+
+    def kill(self) -> None:
+        """Kill all of the member's processes without warning."""
+        self.ask_to_stop(signal.SIGKILL)
+        self.stop(0)
 
     def stop(self, seconds_max: float = _STOP_SECONDS_MAX) -> None:
         """Stop the member, wait for it to exit, and kill any remaining processes."""

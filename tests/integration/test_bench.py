@@ -3,12 +3,13 @@
 from __future__ import annotations
 
 import signal
+import socket
 import ssl
 import subprocess
 import sys
 import time
 import timeit
-from contextlib import closing
+from contextlib import ExitStack, closing
 from http.client import HTTPSConnection
 from pathlib import Path
 
@@ -17,6 +18,7 @@ import pytest
 
 from bench import tls
 from bench.__main__ import parser
+from bench.accounting import role_of
 from bench.curve import measure_point
 from bench.drivers import ask_members, run_go
 from bench.fsync import WORKLOADS
@@ -25,7 +27,8 @@ from bench.histogram import bucket_of
 from bench.peers.build import BuildUnavailable, build_program
 from bench.results import CurvePoint, Session, from_json
 from bench.session import NATIVE, Options, run_rounds, start_cluster
-from bench.systems import etcd_cluster
+from bench.systems import ClusterFailed, etcd_cluster
+from bench.systems.member import dead_actors
 from bench.systems.standby import Standby
 from tests.integration.cluster import wait_until
 from tests.integration.devices import require_devices
@@ -189,6 +192,44 @@ def test_ctrl_c_leaves_nothing_and_reports_what_there_is(tmp_path: Path) -> None
         assert time.monotonic() < deadline, "a member outlived the benchmark"
     assert "interrupted" in (tmp_path / "report/interrupted/report.html").read_text()
     assert earlier.read_text() == "earlier"
+
+
+def test_a_cluster_that_cannot_start_fails_the_benchmark(tmp_path):
+    arguments = command(tmp_path, "put-1", "--systems", "zetcd-native", "--rounds", "1")
+    port = int(arguments[arguments.index("--base-port") + 1])
+    with ExitStack() as stack:
+        for taken in range(port, port + 3):
+            stack.enter_context(socket.create_server(("127.0.0.1", taken)))
+        done = subprocess.run(arguments, capture_output=True, text=True, check=False)
+    assert done.returncode == 1, done.stdout + done.stderr
+    assert "node0" in done.stderr
+    assert from_json((tmp_path / "report/results.json").read_bytes()).failures
+
+
+def test_only_an_unplanned_exit_fails_a_cluster_even_if_the_member_returns(tmp_path):
+    options = Options(base_port=free_base_port(_PORTS_OF_A_CLUSTER), runs_dir=tmp_path)
+    with ExitStack() as stack:
+        (member,) = stack.enter_context(start_cluster("zetcd", options, members=1)).members
+        member.kill()
+        assert member.unplanned_exits == []
+        member.start()
+        psutil.Process(member.pid).kill()
+        wait_until(member.has_ended, "the member ends")
+        member.stop()
+        member.start()
+        with pytest.raises(ClusterFailed, match="-9"):
+            stack.close()
+
+
+def test_a_dead_actor_fails_a_cluster_although_it_is_restarted(tmp_path):
+    options = Options(base_port=free_base_port(_PORTS_OF_A_CLUSTER), runs_dir=tmp_path)
+    with ExitStack() as stack:
+        (member,) = stack.enter_context(start_cluster("zetcd", options, members=1)).members
+        actors = psutil.Process(member.pid).children(recursive=True)
+        next(each for each in actors if role_of(" ".join(each.cmdline())) == "raft").kill()
+        wait_until(lambda: dead_actors(member.log), "the supervisor notices")
+        with pytest.raises(ClusterFailed, match="raft-0"):
+            stack.close()
 
 
 def test_the_command_line_knows_its_parts() -> None:

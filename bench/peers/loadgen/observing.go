@@ -60,7 +60,8 @@ type sightings struct {
 func (s *sightings) note(answer *clientv3.StatusResponse, err error) {
 	s.mutex.Lock()
 	defer s.mutex.Unlock()
-	if err != nil {
+	// A member that is still starting does not know its term.
+	if err != nil || answer.RaftTerm == 0 {
 		s.unanswered++
 		return
 	}

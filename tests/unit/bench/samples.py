@@ -16,7 +16,7 @@ from bench.results import (
     Usage,
 )
 from bench.sweep.calls import Call, sums_of, timeline_of
-from bench.sweep.cases import Case
+from bench.sweep.cases import Case, cases_by_system
 
 
 def report(rate: float, *, seconds: float = 1.0, milliseconds: float = 2.0) -> Report:
@@ -63,6 +63,16 @@ def session() -> Session:
     ]
     made.notes = ["could not be prepared: <no leader>"]
     made.scenarios = [ScenarioRun("large-keyspace", "etcd", 0, {"load_seconds": 2.0})]
+    return made
+
+
+def overview(idle_share=0.5):
+    """Return the README's sweep, in which only the client of etcd's member 0 has a failed call."""
+    made = Session("", "", sweep_setup=SweepSetup("ext4", 1000, 100, 100, is_overview=True))
+    for system, cases in cases_by_system(["overview"], ["zetcd", "etcd"], 6, 6).items():
+        for case in cases:
+            point = sweep_point(system, case, fails=system == "etcd" and case.is_outage)
+            made.sweep.append(msgspec.structs.replace(point, idle_share=idle_share))
     return made
 
 

@@ -10,9 +10,11 @@ from bench.report import write_report
 from bench.report.fsync import fsync_table
 from bench.report.manual import blocks_of
 from bench.results import Session
+from bench.summary import missing_results
 from tests.bounded import run_bounded
 from tests.unit.bench.samples import measurement
 
+RATIO = "2.5\N{MULTIPLICATION SIGN}"
 #: Answers as the Go of Debian 12 does.
 OLD_GO = """#!/bin/sh
 [ "$1" = env ] && echo go1.19.8 && exit
@@ -30,20 +32,60 @@ def session_of(rates):
     return Session("", "", measurements=runs)
 
 
-def test_the_table_has_each_delay_with_its_limit_and_no_invalid_result():
+def test_the_table_has_each_delay_with_its_limit_and_ratio_and_no_invalid_result():
     assert fsync_table(session_of({"zetcd": 500, "etcd": 200})).rows == (
-        ("0 ms", "200", "500", "-"),
-        ("1 ms", "-", "-", "100,000"),
-        ("10 ms", "200", "500", "10,000"),
-        ("100 ms", "200", "500", "1,000"),
+        ("0 ms", "200", "500", "-", RATIO),
+        ("1 ms", "-", "-", "100,000", "-"),
+        ("10 ms", "200", "500", "10,000", RATIO),
+        ("30 ms", "200", "500", "3,333", RATIO),
+        ("100 ms", "200", "500", "1,000", RATIO),
+        ("300 ms", "200", "500", "333", RATIO),
+        ("1,000 ms", "200", "500", "100", RATIO),
     )
+
+
+@pytest.mark.parametrize(
+    ("system", "usage", "cell"),
+    [
+        ("zetcd", {"idle_share": 0.1}, "†500"),
+        ("zetcd", {"idle_share": 0.1, "foreign_cpu_seconds": 1.5}, "500"),
+        ("zetcd", {"idle_share": 0.5}, "500"),
+        ("zetcd", {"idle_share": 0.5, "cpu_seconds": {"apply": 2.9}}, "†500"),
+        ("etcd", {"idle_share": 0.5, "cpu_seconds": {"etcd": 2.9}}, "500"),
+    ],
+)
+def test_a_point_is_marked_if_the_machine_or_an_actor_is_busy(system, usage, cell):
+    made, replace = session_of({system: 500}), msgspec.structs.replace
+    first = made.measurements[0]
+    made.measurements[0] = replace(first, usage=replace(first.usage, **usage))
+    assert [row[1] for row in fsync_table(made).rows[:3]] == [cell, "-", "500"]
+
+
+def test_a_point_without_a_valid_round_is_a_failure():
+    made = session_of({"zetcd": 500})
+    (missing,) = missing_results(made)
+    assert WORKLOADS[1].name in missing
+    made.measurements.append(measurement("zetcd", 1, 500, workload=WORKLOADS[1].name))
+    assert missing_results(made) == []
+
+
+def test_only_a_run_with_every_point_is_published():
+    made = session_of({"zetcd": 500, "etcd": 200})
+    assert blocks_of(made) == {}
+    made.measurements = [msgspec.structs.replace(each, void="") for each in made.measurements]
+    assert list(blocks_of(made)) == ["fsync"]
+
+
+def test_a_run_spans_many_syncs():
+    specs = [WORKLOADS[delay].spec([], seconds=8, warmup=1) for delay in (100, 1000)]
+    assert [(each["seconds"], each["warmup_seconds"]) for each in specs] == [(8, 1), (20, 5)]
 
 
 def test_the_title_counts_the_runs_that_the_machine_disturbed():
     made = session_of({"zetcd": 500})
     assert "noise" not in fsync_table(made).title
     made.measurements[0] = msgspec.structs.replace(made.measurements[0], disturbances=("steal",))
-    assert "noise in 1 of 4 runs" in fsync_table(made).title
+    assert "noise in 1 of 7 runs" in fsync_table(made).title
 
 
 def test_the_native_protocol_is_labelled_and_neither_compared_nor_published():

@@ -27,6 +27,11 @@ def test_ratios_are_formed_within_each_round():
     assert row[1:] == ("2.00", "3.00", "2.00x [1.00 to 3.00]")
 
 
+def test_a_percentile_that_failed_has_no_ratio():
+    _, row, _ = comparison("one", rounds_of(BUSY_PUT, (1, math.inf)), PLAN)
+    assert row[1:] == ("1.00", "failed", "-")
+
+
 def test_a_failure_in_one_round_reaches_the_manual():
     blocks = blocks_of("sudden", rounds_of(FAILED, (9, 0), (9, 2), (9, 0)), PLAN)
     assert f"| {FAILED.label} | 27 | 2 |" in blocks["sudden"]

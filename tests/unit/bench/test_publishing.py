@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import xml.etree.ElementTree as ET
 from pathlib import Path
 
 import pytest
@@ -16,8 +17,10 @@ from bench.report.publishing import (
     write_summary,
 )
 from bench.results import Session
-from bench.sweep.cases import Case, cases_by_system
-from tests.unit.bench.samples import curve, session, sweep_point
+from bench.sweep.cases import Case
+from bench.sweep.run import overloads
+from tests.unit.bench.samples import curve, overview, session, sweep_point
+from zetcd import __version__
 
 ROOT = Path(__file__).parents[3]
 
@@ -33,7 +36,7 @@ def cells(table: str) -> list[list[str]]:
 
 @pytest.fixture
 def root(tmp_path: Path) -> Path:
-    (tmp_path / "docs").mkdir()
+    (tmp_path / "docs/images").mkdir(parents=True)
     (tmp_path / "README.md").write_text(marked("overview"))
     (tmp_path / "docs/performance.md").write_text(marked("slow-disks") + marked("commands"))
     return tmp_path
@@ -67,18 +70,48 @@ def test_a_case_has_a_row_if_both_systems_ran_it() -> None:
     assert [row[-2:] for row in cells(blocks["cloud-disks"])] == [["0", "1"]]
 
 
-def test_the_published_sweep_measures_each_row_of_the_readme_for_a_minute() -> None:
-    made = session()
-    made.sweep = [
-        sweep_point(system, case, fails=system == "etcd" and case.is_outage)
-        for system, cases in cases_by_system(["published"], ["zetcd", "etcd"], 6, 6).items()
-        for case in cases
-        if case.seconds == 60
-    ]
-    stalled, slow, healthy = blocks_of(made)["overview"].splitlines()
-    assert stalled.endswith("leader's disk | 3 members, 500 calls/s | 1 | 0 |")
-    assert slow.endswith("all disks, ms | 3 members, 500 calls/s | 2.00 | 2.00 |")
+def test_only_a_complete_overview_gives_the_rows_of_the_readme() -> None:
+    made = overview()
+    killed, stalled, slow, healthy = blocks_of(made)["overview"].splitlines()
+    assert killed.endswith("killed leader | 3 members, 100 calls/s | 0 | 0 |")
+    assert stalled.endswith("60 s stall of the leader's disk | 3 members, 100 calls/s | 1 | 0 |")
+    assert slow.endswith("all disks, ms | 3 members, 100 calls/s | 2.00 | 2.00 |")
     assert healthy.startswith("| Median put with healthy disks, ms |")
+    made.sweep.pop()
+    assert blocks_of(made) == {}
+    assert "overview" not in blocks_of(session())
+
+
+def test_the_latencies_of_the_readme_need_a_third_of_the_cpu_idle() -> None:
+    assert overloads(overview(idle_share=0.34).sweep) == []
+    assert len(overloads(overview(idle_share=0.33).sweep)) == 4
+
+
+def test_a_run_with_a_failure_is_not_published(root: Path) -> None:
+    made = session()
+    made.failures.append("zetcd: node0 exited")
+    write_summary(made, blocks_of(made), root / "run/sweep")
+    with pytest.raises(ValueError, match="no results in"):
+        publish(root / "run", root)
+
+
+def test_each_table_and_each_row_of_the_readme_names_its_release(root: Path) -> None:
+    for part, release in (("slow-disks", "0.8.0"), ("b", "0.9.0")):
+        blocks = {part: "| zetcd |\n| --: |\n| 1 |", f"overview/{part}": f"| {part} |"}
+        write_summary(Session("", "", versions={"zetcd": release}), blocks, root / "run" / part)
+    publish(root / "run", root)
+    assert "| b | 0.9.0 |\n| slow-disks | 0.8.0 |" in (root / "README.md").read_text()
+    assert "| zetcd 0.8.0 |" in (root / "docs/performance.md").read_text()
+
+
+def test_the_picture_keeps_the_panel_that_a_run_did_not_measure(root: Path) -> None:
+    for run, part in enumerate(("fsync", "overview", "fsync")):
+        directory = root / str(run) / part
+        write_summary(Session("", ""), {part: "table"}, directory)
+        (directory / f"{part}.svg").write_text(f'<?xml?><svg viewBox="0 0 1 1">{run}</svg>')
+        publish(directory.parent, root)
+    picture = ET.parse(root / "docs/images/overview.svg").getroot()
+    assert [panel.text for panel in picture] == ["2", "1"]
 
 
 def test_rates_are_medians_without_ranges_or_ratios() -> None:
@@ -114,11 +147,12 @@ def test_each_command_is_listed_once_under_its_own_use_of_tls(root: Path) -> Non
 def test_other_parts_add_to_the_overview_without_their_paths(root: Path, monkeypatch) -> None:
     monkeypatch.setattr("sys.argv", ["bench", "--build", f"old={root}", "--program", str(root)])
     save_blocks(root / "run/a", "bench", {"overview/a": "second"}, is_tls=True)
+    save_blocks(root / "run/sweep", "bench", {"overview": "saturated"}, is_tls=True)
     save_blocks(root / "run/b", "bench", {"overview": "first"}, is_tls=True)
     publish(root / "run", root)
     text = (root / "README.md").read_text()
     assert text.count("shared cores") == 1
-    assert "--: |\nfirst\nsecond\n" in text
+    assert f"--- |\nfirst {__version__} |\nsecond {__version__} |\n" in text
     assert str(root) not in (root / "docs/performance.md").read_text()
 
 
@@ -137,5 +171,4 @@ def test_documents_and_plot_are_written(root: Path) -> None:
     kept = {each.name for each in (root / "bench/results/sweep").iterdir()}
     assert kept == {"summary.json", "sweep.csv"}
     assert (root / "docs/images/slow-disk.svg").read_text() == "<svg/>"
-    assert blocks["overview"] in (root / "README.md").read_text()
-    assert blocks["slow-disks"] in (root / "docs/performance.md").read_text()
+    assert blocks["slow-disks"].partition("\n")[2] in (root / "docs/performance.md").read_text()
