@@ -124,7 +124,7 @@ def test_a_refused_job_logs_one_warning_with_the_documented_line(
     asyncio.run(main())
     (warning,) = warnings(caplog)
     _, first, _, second, _ = warning.split("`")
-    for text in (inspect.getsource(correction), (ROOT / "docs/clients.md").read_text()):
+    for text in (inspect.getsource(correction), (ROOT / "docs/coding/clients.md").read_text()):
         assert all(line in " ".join(text.split()) for line in (first, second))
 
 

@@ -87,8 +87,7 @@ def test_every_retained_second_is_restored(tmp_path: Path, is_mixed: bool) -> No
     with Cluster(tmp_path / "nodes", extra=SETTINGS) as cluster, ExitStack() as stack:
         client = stack.enter_context(client_of(cluster, PATIENCE_SECONDS))
         for node, environment in zip(cluster.nodes, environments, strict=True):
-            # Version 0.7.0 can crash if a base backup falls due while it compares another member's segments.
-            bases = ("--base-every", "1h" if environment else "4s")
+            bases = ("--base-every", "4s")
             stack.enter_context(archiving(node, place, *options, *bases, environment=environment))
         for _ in range(3):
             write_until_replaced(client, record, place)

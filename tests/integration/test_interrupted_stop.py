@@ -13,8 +13,9 @@ from bench.systems.device import FILE_SYSTEMS, Device
 from tests.integration.devices import require_devices
 from zetcd.runtime.files import stamps
 from zetcd.runtime.lmdb import trust
+from zetcd.runtime.lmdb.file_names import TABLES_NAME
 from zetcd.runtime.lmdb.memory_directory import default_bases
-from zetcd.runtime.lmdb.places import TABLES_NAME, StoreDirectories
+from zetcd.runtime.lmdb.places import StoreDirectories
 from zetcd.runtime.lmdb.saved_file import load_file
 
 pytestmark = pytest.mark.integration

@@ -85,5 +85,5 @@ def test_an_example_passes_the_linter_of_its_language(linter):
 
 def test_the_protocol_opens_with_the_example_in_python():
     program = (ROOT / "examples/minimal.py").read_text().partition("\n\n")[2]
-    opening = (ROOT / "docs/protocol.md").read_text().partition("## 1 Goals")[0]
+    opening = (ROOT / "docs/reference/protocol.md").read_text().partition("## 1 Goals")[0]
     assert f"```python\n{program}```" in opening

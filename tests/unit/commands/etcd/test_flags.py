@@ -188,7 +188,7 @@ def test_every_flag_that_is_acted_on_has_a_setting(flag: Flag) -> None:
 
 
 def test_the_document_is_made_from_the_table() -> None:
-    assert (ROOT / "docs" / "etcd-flags.md").read_text() == document(), "run python -m tools"
+    assert (ROOT / "docs/reference/etcd-flags.md").read_text() == document(), "run python -m tools"
 
 
 def test_etcds_defaults_are_a_configuration() -> None:

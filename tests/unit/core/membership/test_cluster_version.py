@@ -68,6 +68,7 @@ def test_a_late_upgrade_does_not_cancel_a_downgrade_but_must_be_dropped() -> Non
         (DowngradeRequest(DowngradeAction.ENABLE, "0.5"), table(RAISED, 4, 4, 4), None),
         (DowngradeRequest(DowngradeAction.ENABLE, "0.6"), table(RAISED, 4, 4, 4), None),
         (DowngradeRequest(DowngradeAction.ENABLE, "0.7"), table(RAISED, 4, 4, 4), None),
+        (DowngradeRequest(DowngradeAction.ENABLE, "0.8"), table(RAISED, 4, 4, 4), None),
     ],
 )
 def test_what_a_request_proposes(request_, given, proposal) -> None:
