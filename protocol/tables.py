@@ -1,4 +1,4 @@
-"""Generates the tables in docs/protocol.md and docs/protocol-bodies.md from schema.json.
+"""Generates the tables in docs/reference/protocol.md and docs/reference/protocol-bodies.md from schema.json.
 
 The script replaces the frame type, request and error tables, as well as the section for each message and enumeration.
 """
@@ -13,7 +13,7 @@ from pathlib import Path
 from typing import Any, Final
 
 SCHEMA: Final = json.loads((Path(__file__).parent / "schema.json").read_text())
-FILE: Final = Path(__file__).parents[1] / "docs" / "protocol.md"
+FILE: Final = Path(__file__).parents[1] / "docs/reference/protocol.md"
 BODIES_FILE: Final = FILE.with_name("protocol-bodies.md")
 _MESSAGES: Final = SCHEMA["messages"]
 _SECTION: Final = re.compile(r"^#### (\w+)\n.*?(?=^#{2,4} |\Z)", re.MULTILINE | re.DOTALL)

@@ -1,4 +1,4 @@
-"""Generates docs/commands.md and docs/zetcdctl-commands.md from the commands' ``--help`` text."""
+"""Generates docs/reference/commands.md and docs/reference/zetcdctl-commands.md from the commands' ``--help`` text."""
 
 from __future__ import annotations
 
@@ -12,9 +12,9 @@ import click
 
 from zetcd.commands.main import main
 from zetcd.commands.zetcdctl.main import root as zetcdctl
-from zetcd.commands.zetcdutl.main import root
+from zetcd.commands.zetcdutl.program import utl
 
-FILE: Final = Path(__file__).parents[1] / "docs" / "commands.md"
+FILE: Final = Path(__file__).parents[1] / "docs/reference/commands.md"
 _HEAD: Final = """# Commands
 
 <!-- `python -m tools` writes this page from the commands' help. -->
@@ -22,7 +22,7 @@ _HEAD: Final = """# Commands
 `zetcd` runs members and manages backups.
 `zetcdutl` works on snapshot files and on the files of a stopped member, as etcdutl does.
 Separate pages cover the [`zetcdctl`](zetcdctl-commands.md) client, the flags of [`zetcd etcd`](etcd-flags.md),
-and the [exit codes](troubleshooting.md#exit-codes).
+and the [exit codes](../troubleshooting.md#exit-codes).
 """
 ZETCDCTL_FILE: Final = FILE.with_name("zetcdctl-commands.md")
 _ZETCDCTL_HEAD: Final = """# zetcdctl commands
@@ -30,7 +30,7 @@ _ZETCDCTL_HEAD: Final = """# zetcdctl commands
 <!-- `python -m tools` writes this page from the commands' help. -->
 
 Every command accepts the [global options](#global-options).
-[zetcdctl.md](zetcdctl.md) explains endpoints, exit codes and the differences from etcdctl, and has examples.
+[zetcdctl.md](../coding/zetcdctl.md) explains endpoints, exit codes and the differences from etcdctl, and has examples.
 """
 #: This command takes etcd's flags, which are documented on a separate page.
 _WITHOUT_OPTIONS: Final = "zetcd etcd"
@@ -43,7 +43,7 @@ Option = tuple[str, str]
 
 def text() -> str:
     """Return the page for `zetcd` and `zetcdutl`."""
-    found = [*_contexts(main, "zetcd"), *_contexts(root, "zetcdutl")]
+    found = [*_contexts(main, "zetcd"), *_contexts(utl.root, "zetcdutl")]
     counts = Counter(option for each in found for option in _options(each))
     common = sorted(option for option, count in counts.items() if count >= _COMMON_MIN)
     note = "A command accepts only those common options that its section lists."

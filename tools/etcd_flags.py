@@ -1,4 +1,4 @@
-"""Generates `docs/etcd-flags.md` from the flag table."""
+"""Generates `docs/reference/etcd-flags.md` from the flag table."""
 
 from __future__ import annotations
 
@@ -17,7 +17,7 @@ from zetcd.commands.etcd.flags import (
 )
 from zetcd.commands.etcd.translation import GATES
 
-FILE = Path(__file__).parents[1] / "docs" / "etcd-flags.md"
+FILE = Path(__file__).parents[1] / "docs/reference/etcd-flags.md"
 
 _HEAD = """\
 # The flags of `zetcd etcd`

@@ -1,4 +1,4 @@
-"""Generates the reference section of docs/configuration.md from the setting declarations.
+"""Generates the reference section of docs/reference/configuration.md from the setting declarations.
 
 Each setting's description comes from the ``#:`` comment above it. A ``# --- title ---`` comment in `Config` starts a
 new table. The text above the marker line on the page is written by hand.
@@ -17,7 +17,7 @@ from typing import Final, NamedTuple
 from zetcd.config.rules import BYTES, Rule, format_duration, key_of, unit_of, write_section
 from zetcd.config.tree import SECTIONS, Config
 
-FILE: Final = Path(__file__).parents[1] / "docs" / "configuration.md"
+FILE: Final = Path(__file__).parents[1] / "docs/reference/configuration.md"
 MARK: Final = "<!-- `python -m tools` writes the rest of this page from zetcd/config. -->"
 _UNITS: Final = (("TiB", 1 << 40), ("GiB", 1 << 30), ("MiB", 1 << 20), ("KiB", 1 << 10))
 
@@ -26,7 +26,7 @@ _IMPORTANT: Final = {
     "data-dir": "Always set it to a persistent volume. The default is relative to the working directory.",
     "quota-backend-bytes": (
         'Raise it, for example to `"8GiB"`, before the store reaches 2 GiB (the meaning of 0). A full store '
-        "rejects writes. Check the [disk and memory sizes](operations.md#size) first."
+        "rejects writes. Check the [disk and memory sizes](../operations.md#size) first."
     ),
     "auto-compaction-retention": (
         'Set it, for example to `"1h"`, or the history will eventually fill the quota. Keep `"0"` for '
@@ -42,7 +42,7 @@ _IMPORTANT: Final = {
     "listen-metrics-urls": "Set it so that Prometheus and health probes need no client certificate.",
     "apply.store-location": (
         'Set it to `"disk"` only if the store must stay out of memory. [A slow disk then delays '
-        "requests](store-in-memory.md)."
+        "requests](../store-in-memory.md)."
     ),
     "gateway.etcd-processes": "Raise it if the gateway uses a whole core and the machine has cores to spare.",
 }

@@ -1347,7 +1347,7 @@ func (m *OverviewRequest) walk(c *coder) {
 type OverviewResponse struct {
 	// The response header.
 	Header ResponseHeader
-	// The overview, as a JSON object. See docs/console-api.md for its fields. If authentication is enabled and the caller has not logged in, it contains only the verdict.
+	// The overview, as a JSON object. See docs/reference/console-api.md for its fields. If authentication is enabled and the caller has not logged in, it contains only the verdict.
 	Overview string
 }
 

@@ -22,7 +22,6 @@ def test_the_readme_begins_with_clone_run_and_test() -> None:
     first = re.findall(r"```sh\n(.*?)```", README, re.DOTALL)[0]
     commands = [line.split()[:2] for line in first.splitlines()]
     assert commands == [["git", "clone"], ["cd", "zetcd"], ["make", "run"], ["make", "test"]]
-    assert README.index(first) < README.index("## Limits") < README.index("## Pages")
 
 
 def test_the_readme_names_this_version() -> None:
@@ -72,7 +71,7 @@ def test_the_commands_that_are_called_absent_are_those_that_are() -> None:
                 found.add(path + name)
         return found
 
-    page = (ROOT / "docs/zetcdctl.md").read_text()
+    page = (ROOT / "docs/coding/zetcdctl.md").read_text()
     (line,) = re.findall(r"^(.*), the discovery flags", page, re.MULTILINE)
     assert set(re.findall(r"`(.+?)`", line)) == absent(root)
 

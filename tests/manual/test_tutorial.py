@@ -107,4 +107,4 @@ def test_the_tutorial_is_right(terminal):
 def test_the_data_model_is_right(terminal):
     terminal.start("zetcd local --dir zetcd-local")
     terminal.type("export ETCDCTL_ENDPOINTS=127.0.0.1:2382; zetcdctl status --wait 60s || :", "…")
-    assert terminal.follow((DOCS / "data-model.md").read_text()) > 15
+    assert terminal.follow((DOCS / "coding/data-model.md").read_text()) > 15

@@ -22,6 +22,7 @@ ELSEWHERE = {
     "zetcd readdress": "tests/manual/test_recovery.py",
     "zetcdctl role delete": "tests/differential/test_commands.py",
     "zetcdutl import": "tests/unit/commands/zetcdutl/test_import.py",
+    "zetcdutl restore": "tests/unit/commands/backup/test_commands.py",
     "zetcdutl dismiss-history": "tests/integration/test_histories.py",
 }
 
@@ -47,8 +48,13 @@ def test_a_command_is_found_with_its_own_flags():
 def test_every_command_that_is_named_is_run():
     sources = [each for end in ("py", "js", "html") for each in ROOT.glob(f"zetcd/**/*.{end}")]
     sources += [*ROOT.glob("charts/*/templates/NOTES.txt"), ROOT / "README.md", *DOCS.glob("*.md")]
+    sources += [
+        *DOCS.glob("coding/*.md"),
+        *DOCS.glob("reference/*.md"),
+        DOCS / "internals/testing.md",
+    ]
     # This page lists every command of zetcdctl, instead of recommending any.
-    sources.remove(DOCS / "zetcdctl-commands.md")
+    sources.remove(DOCS / "reference/zetcdctl-commands.md")
     run = typed()
     missing = {
         command: str(source.relative_to(ROOT))

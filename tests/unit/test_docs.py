@@ -59,6 +59,7 @@ def test_links_lead_somewhere(file: Path) -> None:
     assert [link for link in local if not (file.parent / link).exists()] == []
 
 
+@pytest.mark.slow
 def test_links_to_headings_lead_to_one() -> None:
     links, missing = 0, []
     for file in MARKDOWN:
@@ -71,16 +72,18 @@ def test_links_to_headings_lead_to_one() -> None:
 
 
 def test_the_index_of_the_manual_lists_every_page() -> None:
-    pages = {
-        str(file.relative_to(DOCS)) for file in (*DOCS.glob("*.md"), *DOCS.glob("internals/*.md"))
+    listed = {
+        folder / link
+        for folder in (DOCS, DOCS / "internals")
+        for link in LINK.findall((folder / "README.md").read_text())
     }
-    assert sorted(pages - set(LINK.findall(PAGES["docs/README.md"]))) == ["README.md"]
+    assert sorted(set(DOCS.rglob("*.md")) - listed) == [DOCS / "README.md"]
 
 
 def test_the_overview_of_the_tests_leads_to_the_page_of_each_suite() -> None:
-    pages = {f"../{file.relative_to(ROOT)}" for file in SUITES}
+    pages = {f"../../{file.relative_to(ROOT)}" for file in SUITES}
     assert len(pages) > 10
-    assert sorted(pages - set(LINK.findall(PAGES["docs/testing.md"]))) == []
+    assert sorted(pages - set(LINK.findall(PAGES["docs/internals/testing.md"]))) == []
 
 
 def anchors_of(file: Path) -> set[str]:
@@ -91,8 +94,13 @@ def anchors_of(file: Path) -> set[str]:
     }
 
 
+@pytest.mark.slow
 def test_names_that_the_glossary_finds_in_the_code_are_there() -> None:
-    rows = [line.split("|") for line in PAGES["docs/glossary.md"].splitlines() if line[:1] == "|"]
+    rows = [
+        line.split("|")
+        for line in PAGES["docs/reference/glossary.md"].splitlines()
+        if line[:1] == "|"
+    ]
     named = {name for row in rows for name in re.findall(r"`(\w+)`", row[3])}
     modules = [ast.parse(file.read_text()) for file in (ROOT / "zetcd").rglob("*.py")]
     nodes = [node for module in modules for node in ast.walk(module)]
@@ -117,7 +125,7 @@ def test_tests_that_documents_name_exist() -> None:
 
 
 def test_the_table_of_compatibility_names_every_rpc() -> None:
-    text = (DOCS / "etcd-compatibility.md").read_text()
+    text = (DOCS / "reference/etcd-compatibility.md").read_text()
     table = text[text.index("## RPCs") : text.index("## Differences in responses")]
     words = set(re.findall(r"\w+", table))
     by_service = {"Auth", "Lock", "Election", "Health"}
@@ -130,17 +138,18 @@ def test_the_table_of_compatibility_names_every_rpc() -> None:
     assert {"Auth", "Lock", "Election", "grpc", "health"} <= words
 
 
-def test_the_index_of_decisions_names_every_record_once() -> None:
-    records = sorted(file.name for file in (DOCS / "decisions").glob("[0-9]*.md"))
-    assert len(records) > 30
-    index = [
-        each
-        for each in PAGES["docs/decisions/README.md"].split("\n## ")[1:]
-        if not each.startswith("Ten")
-    ]
-    assert sorted(LINK.findall("".join(index))) == records
+@pytest.mark.slow
+def test_nothing_cites_a_decision_record() -> None:
+    """The reasons for a design belong on its topic's page in docs/internals."""
+    assert not (DOCS / "decisions").exists()
+    tops = ("bench", "protocol", "tests", "tools", "zetcd")
+    files = [*MARKDOWN, ROOT / "pyproject.toml", *ROOT.glob("clients/*/src/*.*")]
+    files += [file for top in tops for file in (ROOT / top).rglob("*.py")]
+    citation = re.compile(rb"[Dd]ecisions?(/| 0\d{3})")
+    assert [str(file) for file in files if citation.search(file.read_bytes())] == []
 
 
+@pytest.mark.slow
 def test_paths_that_pages_and_essays_cite_exist() -> None:
     tops = [ROOT / top for top in ("bench", "tests", "tools", "zetcd")]
     files_here = [*ROOT.glob("*.py"), *(file for top in tops for file in top.rglob("*.py"))]

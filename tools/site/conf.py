@@ -53,13 +53,14 @@ def _toctree(caption: str, pages: list[str]) -> str:
 
 
 def _navigation() -> str:
-    """Return the sidebar, which mirrors the sections of the manual's index."""
+    """Return the sidebar, which mirrors the sections of the manual's two indexes."""
     trees = [_toctree("Start", ["docs/README", "CHANGELOG"])]
-    for section in (ROOT / "docs/README.md").read_text().split("\n## ")[1:]:
-        pages = [f"docs/{each}" for each in _pages(section)]
-        if "docs/python-modules" in pages:
-            pages.insert(pages.index("docs/python-modules"), "docs/python-reference")
-        trees.append(_toctree(section.partition("\n")[0], pages))
+    for folder in ("docs", "docs/internals"):
+        for section in (ROOT / folder / "README.md").read_text().split("\n## ")[1:]:
+            pages = [f"{folder}/{each}" for each in _pages(section)]
+            if (modules := "docs/coding/python-modules") in pages:
+                pages.insert(pages.index(modules), "docs/coding/python-reference")
+            trees.append(_toctree(section.partition("\n")[0], pages))
     return "".join(trees)
 
 
@@ -77,7 +78,7 @@ def _adapt(app: Any, name: str, source: list[str]) -> None:
 
     text = re.sub(r"\[([^]\n]+)\]\(([\w./-]+)\)", link, source[0])
     text = text.replace("```rust,no_run", "```rust").replace("```haproxy", "```text")
-    # Pages that are not in the sidebar, such as the design decisions, are reachable through links and search.
+    # Pages that are not in the sidebar, such as those of the test suites, are reachable through links and search.
     source[0] = text + _navigation() if name == root_doc else f"---\norphan: true\n---\n{text}"
 
 

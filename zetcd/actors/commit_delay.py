@@ -2,7 +2,7 @@
 
 A client that has just been answered often writes again at once. If the next sync has already started by then, the write
 waits for two syncs, and throughput is half of what the disk allows. A short delay lets it join the next batch instead.
-See docs/decisions/0131.
+See "Batching" in docs/internals/slow-disks.md.
 """
 
 from __future__ import annotations

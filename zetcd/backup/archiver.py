@@ -405,7 +405,7 @@ class Archiver:
         Raises the same errors as `step`.
         """
         with self._switch_on_divergence():
-            found = self._check_archive(listed or survey(self.archive, self.index))
+            found = self._reconcile_with(listed or survey(self.archive, self.index))
         is_alive = self.observation.has_leader and self.observation.history == self._history
         disputed = dispute_if_not_current(self.archive) if is_alive else found.summary.is_disputed
         if disputed and not self._is_disputed:
@@ -428,7 +428,12 @@ class Archiver:
             )
         self._has_reported_denial = bool(self.archive.denial)
 
-    def _check_archive(self, listed: Survey) -> ArchiveListing:
+    def _reconcile_with(self, listed: Survey) -> ArchiveListing:
+        """Bring this archiver's state in line with a listing, which shows what others have written or deleted.
+
+        New segments are compared with the log. If entries are missing, archiving resumes from the archive's end or
+        from a new base backup. Otherwise, the listing refreshes what is known about segments and base backups.
+        """
         if self._history and not self.archive.is_later_history:
             later = self.archive.of_history(self._history)
             if later.records.history() is not None:
@@ -444,6 +449,7 @@ class Archiver:
         else:
             self._joiner.record_listing(listed.contents.segments, listed.sizes)
             self.bases.refresh(self.archive.recent_sizes())
+        # Another member may have started archiving, so look for its digest before writing the next segment.
         self._checks_for_others = True
         return found
 

@@ -1,9 +1,9 @@
 """Runs a trial restore (proof) of the archive's latest state and compares its hash with the cluster's.
 
-The comparison uses HashKV, which covers every key and its history at a given revision. ``zetcd backup prove`` requests
-the hash from the running cluster, and compacts the restored store to the cluster's compaction revision.
-``zetcd backup run`` computes the hash from a fresh checkpoint on its member, so it does not require an endpoint or a
-password.
+The comparison uses HashKV, which covers every live key at a given revision, and also the keys' history if the cluster
+version is below 0.4.0. ``zetcd backup prove`` requests the hash from the running cluster, and compacts the restored
+store to the cluster's compaction revision. ``zetcd backup run`` computes the hash from a fresh checkpoint on its
+member, so it does not require an endpoint or a password.
 """
 
 from __future__ import annotations

@@ -1,4 +1,4 @@
-"""Tracks a lease's locks and elections, and any keys that still need cleanup (docs/protocol.md, 15.5).
+"""Tracks a lease's locks and elections, and any keys that still need cleanup (docs/reference/protocol.md, 15.5).
 
 Invariants
     - A key is only deleted if its create revision matches a known value.
@@ -287,7 +287,7 @@ class Claims(Generic[Mutex]):
 class Holding(Generic[Mutex]):
     """The local state of a lock or election candidate. Reading it does not contact the cluster.
 
-    It decides which caller is the holder (docs/clients.md, "Who holds a lock").
+    It decides which caller is the holder (docs/coding/clients.md, "Who holds a lock").
     """
 
     _new_caller: type[Caller] = Caller

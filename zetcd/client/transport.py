@@ -207,7 +207,7 @@ def not_connected(detail: str) -> bytes:
 def queue_limit(read: int, owed: int) -> int:
     """Return the receive queue limit (RCVHWM) to use for the next `LIMIT_STEP` frames.
 
-    See docs/protocol.md, section 2.3.
+    See docs/reference/protocol.md, section 2.3.
 
     libzmq can abort when it resumes reading from a connection whose queue was full. Reading resumes once the number of
     frames read reaches half the limit. The returned limit prevents reading from resuming within the next `LIMIT_STEP`

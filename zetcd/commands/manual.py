@@ -8,9 +8,13 @@ from typing import Final
 
 import click
 
+from zetcd.compat.manual_sections import MOVED_SECTIONS
+
 _PACKAGE: Final = Path(__file__).parents[1]
 #: The docs directory is inside the package in a wheel, and next to the package in a source checkout.
 _DIRECTORIES: Final = (_PACKAGE / "docs", _PACKAGE.parent / "docs")
+#: The folders in the order in which their pages are listed. A page's name is unique across all of them.
+_FOLDERS: Final = (".", "coding", "reference", "internals")
 #: Also matches code blocks, so that shell comments are not mistaken for headings.
 _BLOCK_OR_HEADING: Final = re.compile(r"^```.*?^```|^(#+) ([^\n]+)", re.MULTILINE | re.DOTALL)
 
@@ -18,7 +22,7 @@ _BLOCK_OR_HEADING: Final = re.compile(r"^```.*?^```|^(#+) ([^\n]+)", re.MULTILIN
 def pages() -> dict[str, str]:
     """Return the text of each manual page, keyed by page name."""
     directory = next(filter(Path.is_dir, _DIRECTORIES), _DIRECTORIES[0])
-    files = sorted(directory.glob("[a-z]*.md"))
+    files = [each for name in _FOLDERS for each in sorted((directory / name).glob("[a-z]*.md"))]
     return {each.stem: each.read_text(encoding="utf-8") for each in files}
 
 
@@ -46,7 +50,10 @@ def manual_command(page: str | None, section: str | None) -> None:
             click.echo(f"{name:<20}{next(iter(sections(text)), '')}")
         return
     # Also accept a file name, because that is how the pages link to each other.
-    text = _select(known, Path(page).stem, "page")
+    page = Path(page).stem
+    if section is not None:
+        page, section = MOVED_SECTIONS.get((page.casefold(), section.casefold()), (page, section))
+    text = _select(known, page, "page")
     if section is not None:
         text = _select(sections(text), section, "section")
     click.echo_via_pager(text.rstrip())

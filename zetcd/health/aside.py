@@ -39,13 +39,13 @@ STALLED: Final = "its store does not keep up with the cluster"
 CATCHING_UP: Final = "it is catching up with the cluster"
 CONTRADICTED: Final = "its log contradicts the cluster's"
 
-#: The time allowed for catching up, as a multiple of ``patience_seconds``. A member needs no report from another member
+#: The time allowed for catching up, as a multiple of ``timeout_seconds``. A member needs no report from another member
 #: to detect that it is catching up too slowly.
 _CATCH_UP_FACTOR: Final = 1.5
 #: A member is considered to be keeping up if it applies the cluster's entries within this fraction of
-#: ``patience_seconds``.
+#: ``timeout_seconds``.
 _KEEPS_UP_SHARE: Final = 0.5
-#: A lagging member steps aside when its delay reaches this multiple of ``patience_seconds``. A call with the usual
+#: A lagging member steps aside when its delay reaches this multiple of ``timeout_seconds``. A call with the usual
 #: deadline of 5 s then still has time to succeed at another member.
 _ASIDE_FACTOR: Final = 3.0
 

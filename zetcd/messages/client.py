@@ -1,4 +1,4 @@
-"""Defines the frame format of the native client protocol (`docs/protocol.md`).
+"""Defines the frame format of the native client protocol (`docs/reference/protocol.md`).
 
 Apart from the routing id, each ZeroMQ message contains a single frame, which consists of a fixed 16-byte header and a
 MessagePack body.

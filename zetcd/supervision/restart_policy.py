@@ -25,10 +25,10 @@ Crashes that stop the member
     the entry.
 
 Worked example
-    The wal actor dies at 10.0 s, and `ready` returns gone={wal-0}, kill={raft-0}. The raft actor exits at 10.01 s, and
-    `ready` returns gone={raft-0}. Since this exit was requested, it does not count as a crash. At 10.05 s the restart
-    delay expires, and `ready` returns start={raft-0, wal-0}. If the group crashes five times within 30 s, the member
-    shuts down.
+    The wal actor dies at 10.0 s, and `ready` returns exited={wal-0}, kill={raft-0}. The raft actor exits at 10.01 s,
+    and `ready` returns exited={raft-0}. Since this exit was requested, it does not count as a crash. At 10.05 s the
+    restart delay expires, and `ready` returns start={raft-0, wal-0}. If the group crashes five times within 30 s, the
+    member shuts down.
 
 Invariants
     - An actor is not started until every process in its group has been reported dead.
@@ -135,7 +135,7 @@ class Actions(NamedTuple):
     kill: tuple[ActorKey, ...] = ()
     #: Actors to fork.
     start: tuple[ActorKey, ...] = ()
-    #: Set if the member must stop. All other fields except ``gone`` are then empty.
+    #: Set if the member must stop. All other fields except ``exited`` are then empty.
     stop: Stop | None = None
 
 

@@ -3,6 +3,7 @@
     stage 1  gateways       redirect clients to other members and finish in-flight requests
     stage 2  raft           transfers leadership to avoid waiting for an election, and forwards late proposals
     stage 3  apply, watch   finish processing committed entries; the apply actor closes LMDB
+             snapshot       stops its background work
     stage 4  wal            syncs and closes the log
     stage 5  peer-tls       forwards any remaining messages from earlier stages to other members
              password       may still be computing a hash that is no longer needed

@@ -1088,8 +1088,8 @@ struct zetcd_overview_response {
     /** The response header. */
     zetcd_response_header header;
     /**
-     * The overview, as a JSON object. See docs/console-api.md for its fields. If authentication is
-     * enabled and the caller has not logged in, it contains only the verdict.
+     * The overview, as a JSON object. See docs/reference/console-api.md for its fields. If
+     * authentication is enabled and the caller has not logged in, it contains only the verdict.
      */
     zetcd_bytes overview;
 };

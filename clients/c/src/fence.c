@@ -1,7 +1,7 @@
 /*
- * Fences writes with an unknown outcome so that they cannot be applied later (see docs/protocol.md, 15.6). Writes
- * and linearizable reads are held while a fence is pending, so the writes that a fence covers all come from the same
- * session.
+ * Fences writes with an unknown outcome so that they cannot be applied later (see docs/reference/protocol.md, 15.6).
+ * Writes and linearizable reads are held while a fence is pending, so the writes that a fence covers all come from
+ * the same session.
  */
 #include <inttypes.h>
 

@@ -808,7 +808,7 @@ messages! {
     OverviewResponse = 85 {
         /// The response header.
         header: ResponseHeader,
-        /// The overview, as a JSON object. See docs/console-api.md for its fields. If authentication is enabled and the caller has not logged in, it contains only the verdict.
+        /// The overview, as a JSON object. See docs/reference/console-api.md for its fields. If authentication is enabled and the caller has not logged in, it contains only the verdict.
         overview: String,
     }
 

@@ -45,7 +45,7 @@ const UNKNOWN_SERVER: Diagnosis = {
 };
 
 /**
- * Returns the receive queue limit for the next `LIMIT_STEP` frames. See docs/protocol.md, 2.3.
+ * Returns the receive queue limit for the next `LIMIT_STEP` frames. See docs/reference/protocol.md, 2.3.
  *
  * libzmq can abort when it resumes a connection whose queue was full. It resumes once the number of frames read
  * reaches half of the limit, so that point must not fall within the next `LIMIT_STEP` frames.

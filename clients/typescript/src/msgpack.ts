@@ -1,6 +1,6 @@
 /**
  * The subset of MessagePack that the protocol uses: arrays, integers, byte strings, text strings, booleans and nil.
- * docs/decisions/0125-messagepack-in-go-and-typescript.md explains why the client does not use a library.
+ * docs/internals/client-libraries.md explains why the client does not use a library.
  */
 
 const INT64_MIN = -(2n ** 63n);

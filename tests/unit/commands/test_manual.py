@@ -5,13 +5,25 @@ from __future__ import annotations
 import re
 from pathlib import Path
 
+import pytest
 from click.testing import CliRunner
 
+from tests.manual.commands import texts_of
 from zetcd.commands.main import main
 from zetcd.commands.manual import pages, sections
 
+ROOT = Path(__file__).parents[3]
 SOURCES = [
-    each for end in ("py", "js") for each in Path(__file__).parents[3].glob(f"zetcd/**/*.{end}")
+    each
+    for pattern in ("zetcd/**/*.py", "zetcd/**/*.js", "charts/**/*", "deploy/**/*")
+    for each in ROOT.glob(pattern)
+    if each.is_file() and each.suffix != ".pyc"
+]
+REFERENCE = re.compile(r"""(?:["']([A-Z][\w ,-]+)\\?["'] in:? )?`?zetcd manual ([a-z-]+)""")
+#: Each line has a page, and optionally a section, that the messages, charts or deployment files of a release name.
+RELEASED = [
+    tuple(line.split(" ", 1))
+    for line in (ROOT / "tests/testdata/released/manual-references.txt").read_text().splitlines()
 ]
 
 
@@ -32,9 +44,28 @@ def test_pages_are_listed_and_shown():
     assert (refused.exit_code, "troubleshooting" in refused.output) == (2, True)
 
 
+def test_the_pages_of_all_folders_are_listed_under_unique_names():
+    listed = [line.split()[0] for line in manual().output.splitlines()]
+    assert sorted(listed) == sorted(each.stem for each in ROOT.glob("docs/**/[a-z]*.md"))
+    assert manual("internals/testing.md").output.startswith("# Testing\n")
+
+
+@pytest.mark.slow
 def test_every_section_that_a_message_names_exists():
-    known, pattern = pages(), r"""(?:["']([A-Z][\w ,-]+)["'] in )?`zetcd manual ([a-z-]+)`"""
-    named = {found for each in SOURCES for found in re.findall(pattern, each.read_text())}
-    assert named
+    texts = [text for each in SOURCES for text in texts_of(each)]
+    known, named = pages(), {found for text in texts for found in REFERENCE.findall(text)}
+    assert len([section for section, _ in named if section]) >= 35
     for section, page in named:
         assert section in ("", *sections(known[page])), page
+
+
+@pytest.mark.slow
+def test_every_page_and_section_that_a_release_names_is_shown():
+    assert [each for each in RELEASED if not manual(*each).output.startswith("#")] == []
+
+
+def test_the_guides_that_releases_cite_keep_their_paths():
+    paths = {each[0] for each in RELEASED if each[0].startswith("docs/")}
+    # No release prints this path. It appears only in a comment of the chart's values, up to 0.4.0.
+    paths.remove("docs/configuration.md")
+    assert [each for each in paths if not (ROOT / each).exists()] == []

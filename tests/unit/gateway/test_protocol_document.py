@@ -1,4 +1,4 @@
-"""Tests that the Python message types match protocol/schema.json and the text of docs/protocol.md."""
+"""Tests that the Python message types match protocol/schema.json and the text of docs/reference/protocol.md."""
 
 from __future__ import annotations
 

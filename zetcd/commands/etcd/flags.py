@@ -2,7 +2,7 @@
 
 Setting a flag to etcd's default value never causes a warning or an error. An unsupported flag is rejected if ignoring
 it would be dangerous, for example because that would weaken security or select a different cluster. ``python -m tools``
-generates `docs/etcd-flags.md` from the flag table.
+generates `docs/reference/etcd-flags.md` from the flag table.
 """
 
 from __future__ import annotations

@@ -2,9 +2,9 @@
 
 As in etcd, the node must first be added to the cluster with `member add`. It then finds itself in the member list by
 its peer URLs, treating a host name and its address as equivalent. The node's ``initial-cluster`` setting is used only
-to find members to query, so it does not have to be up to date. The node must run either the cluster's version, which is
-the lowest version among the members, or the next minor version. Error messages consist of etcd's text followed by a
-suggested fix.
+to find members to query, so it does not have to be up to date. The node must have either the cluster's etcd API
+version, which is the lowest version among the members, or the next minor version. Error messages consist of etcd's text
+followed by a suggested fix.
 
 Some members may be lagging, so the response with the highest applied index is used.
 """

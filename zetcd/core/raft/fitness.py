@@ -9,7 +9,7 @@ memory without limit. A member that is unfit to lead therefore behaves as follow
 * As a follower, it skips its first few campaigns so that another member can win.
 * In every heartbeat response, it reports that it is unfit to lead, so that leadership is not transferred to it.
 
-A leader never steps down just because it is unfit. If no member is fit, the leader continues on a best-effort basis.
+In all other cases, an unfit leader keeps leading. If no member is fit, it continues on a best-effort basis.
 The `priority` module chooses among the members that are fit.
 
 For example, suppose that ``unstable_ticks_max`` is 500 and a tick is 20 ms. If fdatasync takes 1 s, a write waits at

@@ -4,8 +4,9 @@ The raft actor runs in its own process, so it can be healthy while the wal or ap
 signal. Any message from an actor shows that it is alive. If none arrives for a while, the raft actor sends a probe.
 Only one probe is outstanding at a time, so that probes do not pile up for a stopped process.
 
-* The apply actor never waits for the disk, so it is considered stuck after one election timeout without a message. If
-  its process is busy, for example committing a large deletion, it is given as much time as the wal actor.
+* The apply actor never waits for the disk if the store is in memory, so it is considered stuck after one election
+  timeout without a message. If its process is busy, for example committing a large deletion, it is given as much time
+  as the wal actor.
 * The wal actor blocks in fdatasync. A slow disk does not justify a leadership transfer, because a leader can commit
   through its followers. The wal actor is therefore considered stuck after one election timeout only if the caller finds
   that its process has been stopped or has exited. Otherwise, its timeout is twice the maximum time that a write may

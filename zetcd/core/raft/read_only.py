@@ -155,7 +155,7 @@ def handle_forward_read_index(r: Raft, m: ForwardReadIndex) -> None:
     anything, which requires a vote from either the sender or this leader. The sender had not cast such a vote when the
     reads arrived, or it would not have sent this message in the current term. This leader has not cast one either. Its
     commit index therefore covers everything that was committed before the reads arrived; see
-    docs/decisions/0008-read-index.md.
+    "Why the shortcut is safe" in docs/internals/consensus.md.
     """
     progress = r.progress.get(m.sender)
     if progress is not None:

@@ -9,9 +9,8 @@
     an unusable log     while others can admit a new one   by the leader, as a new log without a vote
     ==================  =================================  =====================================================
 
-All damage found at around the same time counts as a single incident, called an *accident* in the code. A member shuts
-down on its fourth incident within a day, but only if the cluster can tolerate losing it or if the repairs are not
-helping.
+All damage found at around the same time counts as a single incident. A member shuts down on its fourth incident within
+a day, but only if the cluster can tolerate losing it or if the repairs are not helping.
 
 A damaged page can also cause the process that reads it to crash or hang. In that case, damage to the store is only
 *suspected*. The store is rebuilt, but the rebuild never counts as an incident, because a client could have caused the

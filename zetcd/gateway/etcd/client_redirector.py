@@ -1,4 +1,4 @@
-"""Rejects calls in a way that makes clients retry on another member (decision 0166).
+"""Rejects calls in a way that makes clients retry on another member (see docs/internals/slow-disks.md).
 
 Invariant: a call is only rejected this way if it has had no effect, because the client will retry it even if it is a
 write.

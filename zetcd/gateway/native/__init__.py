@@ -1,4 +1,4 @@
-"""The gateway's session and frame handling for the native protocol (see `docs/protocol.md`).
+"""The gateway's session and frame handling for the native protocol (see `docs/reference/protocol.md`).
 
 Limits
     The gateway never sends REDIRECT frames.

@@ -26,8 +26,8 @@ Worked example
 
 Rules
     Only metrics listed in `definitions` are exported, and tests verify that their values actually change. Samples from
-    different actors are summed if they have the same labels. See ``docs/metrics.md`` for the etcd metrics that zetcd
-    omits, and why.
+    different actors are summed if they have the same labels. See ``docs/reference/metrics.md`` for the etcd metrics
+    that zetcd omits, and why.
 
 Limitations
     Exemplars, OpenMetrics and compression are not supported.

@@ -35,7 +35,7 @@ Members running older releases
     Older releases do not maintain a running digest. Instead, the leader sends a HashQuery once per
     ``corrupt-check-time`` interval, and each member hashes its key history and its users (`zetcd.compat.hash_jobs`).
     Any mismatch raises the alarm. Hashes computed at different compact revisions are not comparable, so in that case
-    the round is retried immediately.
+    the round is retried after a second.
 
 Limits
     Digests cannot detect data that is corrupted on disk after it has been written. Checksums and the scrubber cover
