@@ -6,6 +6,7 @@ import os
 import signal
 import sys
 from contextlib import ExitStack, suppress
+from pathlib import Path
 
 import psutil
 import pytest
@@ -73,6 +74,11 @@ def announced(running):
     return psutil.Process(int(running.lines(1)[0]))
 
 
+def hears_sigterm(thread):
+    blocked = Path(f"/proc/{thread.pid}/status").read_text().partition("SigBlk:")[2].split()[0]
+    return not int(blocked, 16) & (1 << (signal.SIGTERM - 1))
+
+
 def expect_waiting(running):
     assert "another signal" in running.lines(1)[0]
 
@@ -84,6 +90,20 @@ def test_an_interrupted_wait_fails_only_with_a_job(lock, client, job, code):
     wait_until(lambda: len(contenders(client)) == 2)
     assert waiter.interrupt() == code
     assert len(contenders(client)) == 1
+
+
+@pytest.mark.parametrize("arguments", [("lock", "job"), ("elect", "job", "Ada")], ids=" ".join)
+def test_a_holder_stops_even_if_another_thread_gets_the_signal(cluster, client, arguments):
+    """The kernel can choose any thread, for example if a suspended command is killed from its shell."""
+    with Control(cluster.endpoints).started(*arguments) as holder:
+        holder.lines(2)
+        process = psutil.Process(holder.pid)
+        threads = [psutil.Process(each.id) for each in process.threads()]
+        wait_until(lambda: all(each.status() == psutil.STATUS_SLEEPING for each in threads))
+        other = next(each.pid for each in threads if each != process and hears_sigterm(each))
+        os.kill(other, signal.SIGTERM)
+        assert holder.wait() == 0
+    assert not contenders(client)
 
 
 @pytest.mark.parametrize(

@@ -6,7 +6,7 @@ import os
 import signal
 from collections.abc import Callable, Iterator, Sequence
 from contextlib import ExitStack, contextmanager, suppress
-from typing import Final
+from typing import Final, NoReturn
 
 import click
 
@@ -20,7 +20,7 @@ from zetcd.errors import ZetcdError
 from zetcd.messages.kv import EventType, RangeResponse, ResponseHeader
 
 _ELECT_TTL_SECONDS: Final = 60
-_LOST: Final = "session expired"
+_SIGNAL_CHECK_SECONDS: Final = 0.2
 
 
 class _Stopped(BaseException):
@@ -43,6 +43,14 @@ def _stoppable(
     finally:
         for each, handler in zip(signals, before, strict=True):
             signal.signal(each, handler)
+
+
+def _hold_until_lost(session: LeaseSession) -> NoReturn:
+    # A signal does not interrupt a wait if it arrives just before it, or at another thread. Its handler then runs only
+    # when the wait ends.
+    while not session.lost.wait(_SIGNAL_CHECK_SECONDS):
+        pass
+    raise CtlError("session expired")
 
 
 # --- lock -------------------------------------------------------------------------------------------
@@ -94,8 +102,7 @@ def _hold_lock(cli: Cli, session: LeaseSession, held: Lock) -> int:
     if not response.kvs:
         raise CtlError("lock lost on init")
     cli.show(response)
-    session.lost.wait()
-    raise CtlError(_LOST)
+    _hold_until_lost(session)
 
 
 class _LossWarning:
@@ -167,8 +174,7 @@ def _campaign(cli: Cli, name: bytes, proposal: bytes) -> None:
         try:
             election.campaign(proposal)
             cli.show(cli.client.get(election.key))
-            session.lost.wait()
-            raise CtlError(_LOST)
+            _hold_until_lost(session)
         finally:
             if not session.is_lost:
                 election.resign()
