@@ -6,8 +6,9 @@ from collections.abc import Iterator
 
 import pytest
 
-from tests.integration.cluster import Cluster, wait_until
-from zetcd.client import Client, prefix_end
+from tests.integration.cluster import Cluster, Node, wait_until
+from tests.integration.signals import stopped
+from zetcd.client import Client, LeaseSession, prefix_end
 from zetcd.errors import AuthFailed, InvalidAuthToken, PermissionDenied, UserEmpty, ZetcdError
 from zetcd.messages.auth import PermissionType
 
@@ -18,13 +19,13 @@ TIMEOUT_SECONDS = 30
 
 
 @pytest.fixture(scope="module")
-def urls(tmp_path_factory: pytest.TempPathFactory) -> Iterator[dict[str, str]]:
-    """Yield the URLs of a member on which the user ``al`` has access to the prefix ``/r/``."""
-    cluster = Cluster(tmp_path_factory.mktemp("users"), size=1, extra="bcrypt-cost = 4\n")
-    with cluster:
+def node(tmp_path_factory: pytest.TempPathFactory) -> Iterator[Node]:
+    """Yield a member on which the user ``al`` has access to the prefix ``/r/``."""
+    # A test suspends the password actor, which the supervisor must not replace.
+    extra = "bcrypt-cost = 4\n[supervisor]\nsilent-seconds-max = 60\n"
+    with Cluster(tmp_path_factory.mktemp("users"), size=1, extra=extra) as cluster:
         (node,) = cluster.nodes
-        urls = {"etcd": f"http://127.0.0.1:{node.client_port}", "native": node.endpoint}
-        with as_root(urls["native"]) as root:
+        with as_root(node.endpoint) as root:
             root.user_add("root", "pw")
             root.user_add("al", "secret")
             root.role_add("r")
@@ -32,12 +33,12 @@ def urls(tmp_path_factory: pytest.TempPathFactory) -> Iterator[dict[str, str]]:
             root.user_grant_role("root", "root")
             root.user_grant_role("al", "r")
             root.auth_enable()
-        yield urls
+        yield node
 
 
 @pytest.fixture(params=["etcd", "native"])
-def url(urls: dict[str, str], request: pytest.FixtureRequest) -> str:
-    return urls[request.param]
+def url(node: Node, request: pytest.FixtureRequest) -> str:
+    return node.endpoint if request.param == "native" else f"http://127.0.0.1:{node.client_port}"
 
 
 def as_root(url: str) -> Client:
@@ -90,6 +91,24 @@ def test_a_client_with_a_password_stays_logged_in(url: str) -> None:
         assert response.events[0].kv.value == b"3"
         with pytest.raises(PermissionDenied):
             al.watch(b"/s")
+
+
+def expect_renewal(session: LeaseSession) -> None:
+    expiry = session._clock._expiry
+    wait_until(lambda: session.is_lost or session._clock._expiry > expiry, "a renewal")
+    assert not session.is_lost
+
+
+def test_renewals_do_not_wait_for_another_login(node: Node, url: str) -> None:
+    """A login can take longer than a lease lasts, for example while many clients start."""
+    with as_al(url) as al, LeaseSession(al, 15) as session, stopped(node.actor("password-0").pid):
+        expect_renewal(session)
+
+
+def test_renewals_replace_an_invalid_token(url: str) -> None:
+    with as_al(url) as al, LeaseSession(al, 15) as session:
+        forget_tokens(url)
+        expect_renewal(session)
 
 
 def test_a_watch_ends_with_the_right_to_read(url: str) -> None:

@@ -167,9 +167,10 @@ class AsyncClientBase(ABC):
     def _adopt(self, user: str, password: str, token: str) -> None:
         """Authenticate as ``user`` from now on, including after a reconnect or a fork."""
         with self._locked():
+            # The token changes first, so that a renewal thread never pairs the new user with the old token.
+            self._session.adopt(user, password, token)
             self._login_options = replace(self._options, user=user, password=password, token="")
             self._transport.options = self._login_options
-            self._session.adopt(user, password, token)
 
     def _deadline(self, timeout: float | None) -> float:
         return time.monotonic() + as_seconds(timeout, self._options.timeout)

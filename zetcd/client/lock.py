@@ -23,7 +23,7 @@ from zetcd.client.clean_up import clean_up
 from zetcd.client.client import Client
 from zetcd.client.forks import wait_in_process
 from zetcd.client.log import logger
-from zetcd.client.options import RENEW_RETRY_SECONDS, RENEW_SHARE
+from zetcd.client.options import RENEW_RETRY_SECONDS, RENEW_SHARE, ClientOptions
 from zetcd.client.recipe import Contender, Ownership
 from zetcd.common.scalars import LeaseID, Revision
 from zetcd.errors import DeadlineExceeded, InvalidArgument, LeaseNotFound, ZetcdError
@@ -42,13 +42,18 @@ class _SecondClient:
         self._first = first
         self._timeout = timeout
         self._options = first._login_options
-        self._client = Client(options=self._options, timeout=timeout)
+        self._client = self._connect(self._options)
+
+    def _connect(self, options: ClientOptions) -> Client:
+        # Reuse the token, because another login can take longer than the lease lasts.
+        token = self._first._session._login.token
+        return Client(options=options, timeout=self._timeout, token=token)
 
     def current(self) -> Client:
         """Return the secondary client, recreating it if the application has logged in again."""
         options = self._first._login_options
         if options is not self._options:
-            old, self._client = self._client, Client(options=options, timeout=self._timeout)
+            old, self._client = self._client, self._connect(options)
             self._options = options
             old.close()
         return self._client
