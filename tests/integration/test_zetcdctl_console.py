@@ -13,6 +13,8 @@ from http.client import HTTPConnection
 import pytest
 
 from tests.integration.cluster import PATIENCE_SECONDS, Cluster
+from tests.integration.signals import signal_another_thread
+from tests.integration.zetcdctl import Control
 from tests.ports import free_ports
 from zetcd.commands.zetcdctl.main import run
 
@@ -59,6 +61,16 @@ def test_requests_reach_the_member_that_is_up(tmp_path):
                 assert process.stdout.read().strip() == b"Press Ctrl-C to stop."
             finally:
                 process.kill()
+
+
+@pytest.mark.usefixtures("sigint_is_heard")
+def test_it_stops_if_a_name_lookups_thread_gets_ctrl_c(tmp_path):
+    with Cluster(tmp_path, size=1) as cluster:
+        control = Control([f"http://localhost:{cluster.nodes[0].client_port}"])
+        with control.started("console", "--port=0") as console:
+            console.lines(2)
+            signal_another_thread(console.pid, signal.SIGINT)
+            assert console.wait() == 5
 
 
 @pytest.mark.parametrize(

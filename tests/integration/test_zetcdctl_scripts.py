@@ -6,12 +6,12 @@ import os
 import signal
 import sys
 from contextlib import ExitStack, suppress
-from pathlib import Path
 
 import psutil
 import pytest
 
 from tests.integration.cluster import Cluster
+from tests.integration.signals import signal_another_thread
 from tests.integration.zetcdctl import Control
 from tests.waiting import wait_until
 from zetcd.client import Client
@@ -74,11 +74,6 @@ def announced(running):
     return psutil.Process(int(running.lines(1)[0]))
 
 
-def hears_sigterm(thread):
-    blocked = Path(f"/proc/{thread.pid}/status").read_text().partition("SigBlk:")[2].split()[0]
-    return not int(blocked, 16) & (1 << (signal.SIGTERM - 1))
-
-
 def expect_waiting(running):
     assert "another signal" in running.lines(1)[0]
 
@@ -97,11 +92,7 @@ def test_a_holder_stops_even_if_another_thread_gets_the_signal(cluster, client, 
     """The kernel can choose any thread, for example if a suspended command is killed from its shell."""
     with Control(cluster.endpoints).started(*arguments) as holder:
         holder.lines(2)
-        process = psutil.Process(holder.pid)
-        threads = [psutil.Process(each.id) for each in process.threads()]
-        wait_until(lambda: all(each.status() == psutil.STATUS_SLEEPING for each in threads))
-        other = next(each.pid for each in threads if each != process and hears_sigterm(each))
-        os.kill(other, signal.SIGTERM)
+        signal_another_thread(holder.pid, signal.SIGTERM)
         assert holder.wait() == 0
     assert not contenders(client)
 

@@ -78,7 +78,8 @@ class _Proxy:
         emit(f"The console is at {address}/console/\nPress Ctrl-C to stop.\n".encode())
         # Avoid `serve_forever`, because it waits for open watches to finish when it is canceled.
         with closing(server):
-            await asyncio.Event().wait()
+            while True:  # noqa: ASYNC110 - a Ctrl-C that arrives at a name lookup's thread does not wake the loop
+                await asyncio.sleep(1)
 
     async def _check(self) -> None:
         """Check that a member is serving the console, so that errors appear in the terminal, not the browser."""

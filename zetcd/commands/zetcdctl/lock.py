@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import os
 import signal
+import time
 from collections.abc import Callable, Iterator, Sequence
 from contextlib import ExitStack, contextmanager, suppress
 from typing import Final, NoReturn
@@ -20,7 +21,7 @@ from zetcd.errors import ZetcdError
 from zetcd.messages.kv import EventType, RangeResponse, ResponseHeader
 
 _ELECT_TTL_SECONDS: Final = 60
-_SIGNAL_CHECK_SECONDS: Final = 0.2
+_SIGNAL_CHECK_SECONDS: Final = 0.1
 
 
 class _Stopped(BaseException):
@@ -47,9 +48,9 @@ def _stoppable(
 
 def _hold_until_lost(session: LeaseSession) -> NoReturn:
     # A signal does not interrupt a wait if it arrives just before it, or at another thread. Its handler then runs only
-    # when the wait ends.
-    while not session.lost.wait(_SIGNAL_CHECK_SECONDS):
-        pass
+    # when the wait ends. A timed `Event.wait` is no better, because the handler's exception can break its lock.
+    while not session.lost.is_set():
+        time.sleep(_SIGNAL_CHECK_SECONDS)
     raise CtlError("session expired")
 
 
