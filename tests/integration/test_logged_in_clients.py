@@ -101,7 +101,8 @@ def expect_renewal(session: LeaseSession) -> None:
 
 def test_renewals_do_not_wait_for_another_login(node: Node, url: str) -> None:
     """A login can take longer than a lease lasts, for example while many clients start."""
-    with as_al(url) as al, LeaseSession(al, 15) as session, stopped(node.actor("password-0").pid):
+    password_actor = node.actors()["password-0"]
+    with as_al(url) as al, LeaseSession(al, 15) as session, stopped(password_actor):
         expect_renewal(session)
 
 

@@ -38,15 +38,17 @@ _CONFIRM_SECONDS: Final = 1.0
 class _SecondClient:
     """A separate connection that uses the same credentials as the application's client."""
 
-    def __init__(self, first: Client, timeout: float | None = None) -> None:
+    def __init__(
+        self, first: Client, timeout: float | None = None, *, reuses_token: bool = False
+    ) -> None:
         self._first = first
+        self._reuses_token = reuses_token
         self._timeout = timeout
         self._options = first._login_options
         self._client = self._connect(self._options)
 
     def _connect(self, options: ClientOptions) -> Client:
-        # Reuse the token, because another login can take longer than the lease lasts.
-        token = self._first._session._login.token
+        token = self._first._session._login.token if self._reuses_token else ""
         return Client(options=options, timeout=self._timeout, token=token)
 
     def current(self) -> Client:
@@ -139,7 +141,8 @@ class LeaseSession:
     def _renew(self) -> None:
         # Keep the timeout short, so that a renewal request cannot outlast the lease.
         timeout = max(self.ttl * RENEW_SHARE, 0.1)
-        with contextlib.closing(_SecondClient(self._client, timeout)) as second:
+        # Reuse the token, because another login can take longer than the lease lasts.
+        with contextlib.closing(_SecondClient(self._client, timeout, reuses_token=True)) as second:
             pause = self.ttl * RENEW_SHARE
             while not wait_in_process(self._closing, pause):
                 begun = time.monotonic()
@@ -174,6 +177,7 @@ class LeaseSession:
             cleaner.start()
 
     def _clean_up(self) -> None:
+        # This client logs in afresh, because a stale token may be what left the key behind.
         with contextlib.closing(_SecondClient(self._client)) as second:
             while not self._closing.is_set() and not self._clock.is_lost:
                 for claim in second.current().run(self._claims.find_leftovers()):

@@ -161,7 +161,10 @@ zetcd_lease *zetcd_lease_keep(zetcd *client, int64_t ttl_seconds, zetcd_error *e
         lease->users = 1;
         lease->ttl_ms = to_ms(granted->ttl);
         lease->expires_at = add(begun, lease->ttl_ms);
-        lease->client = zetcd_open(client->urls, &client->options, error);
+        /* Reuse the token, because another login can take longer than the lease lasts. */
+        zetcd_options options = client->options;
+        options.token = client->token;
+        lease->client = zetcd_open(client->urls, &options, error);
     }
     int64_t id = granted->id;
     zetcd_free(granted);

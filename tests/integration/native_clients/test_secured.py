@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import asyncio
+import re
 from collections.abc import Callable, Iterator, Sequence
 from pathlib import Path
 from typing import Any
@@ -11,7 +12,9 @@ import pytest
 
 from protocol.conformance.driver import Driver
 from protocol.conformance.matrix import clients_here
-from tests.integration.cluster import Cluster
+from tests.integration.cluster import Cluster, wait_until
+from tests.integration.monitoring import metrics
+from tests.integration.signals import stopped
 from zetcd.client import Client, ClientOptions
 from zetcd.client.curve import CurveOptions
 from zetcd.common.keys.curve import write_keys
@@ -118,3 +121,20 @@ def test_nothing_is_written_with_wrong_keys(ask: Ask, members: list[str], keys: 
         ok(ask("open", endpoints=members[1:], timeout_ms=500, **files))
         error = ask("put", key="a", value="1")["error"]
         assert error.get("outcome") == "none", error
+
+
+def test_renewals_do_not_wait_for_another_login(ask: Ask, tmp_path: Path) -> None:
+    extra = "bcrypt-cost = 4\n[supervisor]\nsilent-seconds-max = 300\n"
+    with Cluster(tmp_path, size=1, extra=extra) as cluster:
+        (node,) = cluster.nodes
+        with Client(node.endpoint, timeout=60) as client:
+            client.user_add("root", "pw")
+            client.user_grant_role("root", "root")
+            client.auth_enable()
+        ok(ask("open", endpoints=[node.endpoint], user="root", password="pw", timeout_ms=30_000))
+        ok(ask("get", key="a"))
+        with stopped(node.actors()["password-0"]):
+            ok(ask("lock", key="a", ttl=12))
+            renewed = re.compile(r"^etcd_debugging_lease_renewed_total [1-9]", re.MULTILINE)
+            wait_until(lambda: renewed.search(metrics(node)), "a renewal")
+        ok(ask("unlock", key="a"))
