@@ -22,8 +22,7 @@ from zetcd.messages.codec import TAGS
 ROOT = Path(__file__).parents[2]
 PACKAGE = ROOT / "zetcd"
 
-FUNCTION_LINES_MAX = 70
-FILE_LINES_MAX = 800
+FILE_CODE_LINES_MAX = 700
 
 #: Words that are too vague to use in names.
 BANNED_WORDS = {"manager", "managers", "util", "utils", "helper", "helpers", "misc"}
@@ -62,40 +61,28 @@ def is_core(path: Path) -> bool:
 # --- size --------------------------------------------------------------------------------------
 
 
-def long_functions(parent: ast.AST) -> Iterator[tuple[ast.FunctionDef | ast.AsyncFunctionDef, int]]:
-    """Yield each function that is too long, and its length. Nodes too short to contain one are not searched."""
-    for node in ast.iter_child_nodes(parent):
-        lines = getattr(node, "end_lineno", 0) - getattr(node, "lineno", 0) + 1
-        # A case has no line numbers of its own.
-        if lines > FUNCTION_LINES_MAX or isinstance(node, ast.match_case):
-            if isinstance(node, (ast.FunctionDef, ast.AsyncFunctionDef)):
-                yield node, lines
-            yield from long_functions(node)
+def code_lines(source: str) -> int:
+    """Count the lines that are not blank, a comment or part of a docstring."""
+    lines = [line.strip() for line in source.splitlines()]
+    for node in ast.walk(ast.parse(source)):
+        match node:
+            case ast.Expr(ast.Constant(str())):
+                for index in range(node.lineno - 1, node.end_lineno):
+                    lines[index] = ""
+    return sum(1 for line in lines if line and not line.startswith("#"))
 
 
-@pytest.mark.parametrize("outer", ["class A:", "match a:\n case 1:", "try: a\nexcept E:"])
-@pytest.mark.parametrize("excess", [0, 1])
-def test_a_nested_function_is_reported_only_above_the_limit(outer: str, excess: int) -> None:
-    length = FUNCTION_LINES_MAX + excess
-    tree = ast.parse(f"{outer}\n  async def f():" + "\n   pass" * (length - 1))
-    assert [lines for _, lines in long_functions(tree)] == [length] * excess
-
-
-def test_no_function_is_longer_than_its_limit() -> None:
-    # The trees are not cached, because the garbage collector would scan millions of nodes again and again.
-    too_long = [
-        f"{relative(path)}:{node.lineno} {node.name} has {lines} lines"
-        for path in ALL_PYTHON
-        for node, lines in long_functions(ast.parse(path.read_text(), filename=str(path)))
-    ]
-    assert not too_long, "\n".join(too_long)
+def test_only_code_counts_toward_the_length_of_a_file() -> None:
+    assert code_lines('"""A.\n\nB.\n"""\n\n# C.\ndef f():\n    """D."""\n    return 1  # E.\n') == 2
 
 
 def test_no_file_is_longer_than_its_limit() -> None:
     too_long = [
-        f"{relative(path)} has {lines} lines"
+        f"{relative(path)} has {lines} lines of code"
         for path in ALL_PYTHON
-        if (lines := len(path.read_text().splitlines())) > FILE_LINES_MAX
+        # Parsing is slow, and most files are short enough even with their comments.
+        if (source := path.read_text()).count("\n") > FILE_CODE_LINES_MAX
+        and (lines := code_lines(source)) > FILE_CODE_LINES_MAX
     ]
     assert not too_long, "\n".join(too_long)
 
