@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import re
+from collections.abc import Iterable
 from typing import Final
 
 #: The etcd release whose API zetcd implements. Clients use this version for feature detection, and members use it to
@@ -36,7 +37,7 @@ LOG_VERSION: Final = 4
 #: The log version that a cluster uses after a downgrade.
 LOG_VERSION_PREVIOUS: Final = 3
 #: Earlier releases that use the same `LOG_VERSION`. A cluster can be rolled back to any of them without preparation.
-SAME_FORMATS: Final = ("0.4", "0.5", "0.6", "0.7", "0.8")
+SAME_FORMATS: Final = ("0.4", "0.5", "0.6", "0.7", "0.8", "0.9")
 #: The release that introduced each log version.
 _FIRST_RELEASES: Final = ("0.1.0", "0.2.0", "0.2.0", "0.3.0", "0.4.0")
 _RELEASE: Final = re.compile(r"\d[\w.+-]{0,31}", re.ASCII)
@@ -50,6 +51,11 @@ def first_release_with(log_version: int) -> str:
 def is_release(text: str) -> bool:
     """Return whether ``text`` looks like a release number."""
     return _RELEASE.fullmatch(text) is not None
+
+
+def in_release_order(versions: Iterable[str]) -> list[str]:
+    """Sort versions by their numbers, so that 0.9.0 comes before 0.10.0."""
+    return sorted(versions, key=lambda text: ([*map(int, re.findall(r"\d{1,9}", text))], text))
 
 
 def minor_of(version: str) -> tuple[int, int] | None:

@@ -12,6 +12,7 @@ from typing import Final
 from msgspec.structs import replace
 
 from zetcd.common.durations import parse_duration
+from zetcd.common.version import in_release_order
 from zetcd.health.verdict import Severity, Writes, codes
 from zetcd.health.verdict.evidence import BACKUP_DISPUTED
 from zetcd.health.words import timestamp
@@ -65,7 +66,7 @@ def status_of(
         "ready": f"{sum(each.is_healthy for each in replicas)}/{cluster.spec.replicas}",
         "replicas": len(replicas),
         "selector": f"{CLUSTER_LABEL}={names.cluster},{ROLE_LABEL}=voter",
-        "version": ",".join(sorted({each.pod.version for each in replicas if each.pod})),
+        "version": ",".join(in_release_order({each.pod.version for each in replicas if each.pod})),
         "leader": leader_of(cluster.verdict),
         "clusterId": cluster.record.cluster_id,
         "volumes": cluster.record.incarnation if replicas else "",

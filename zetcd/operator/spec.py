@@ -14,6 +14,7 @@ import msgspec
 from msgspec import field
 
 from zetcd.common.units import bytes_in
+from zetcd.common.version import in_release_order
 
 #: A Kubernetes object, or a part of one, as JSON.
 Json = dict[str, Any]
@@ -257,11 +258,11 @@ def bytes_of(quantity: str) -> int:
 
 
 def versions_among(marks: Iterable[str]) -> list[str]:
-    """Return the annotation values that are valid versions, in sorted order.
+    """Return the annotation values that are valid versions, from the earliest release to the latest.
 
     An annotation can be invalid if it was edited manually.
     """
-    return sorted(each for each in marks if re.match(r"\d{1,4}\.\d{1,4}\.", each))
+    return in_release_order(each for each in marks if re.match(r"\d{1,4}\.\d{1,4}\.", each))
 
 
 def version_conflict(version: str, others: Iterable[str]) -> str:

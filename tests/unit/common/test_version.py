@@ -10,6 +10,7 @@ import pytest
 
 from zetcd.common import version
 from zetcd.common.version import API_MINOR, API_VERSION, CLUSTER_VERSION, STORAGE_VERSION, minor_of
+from zetcd.operator.spec import versions_among
 
 PACKAGE = Path(version.__file__).parents[1]
 #: Matches a string that consists solely of an etcd version number.
@@ -39,3 +40,8 @@ def test_versions_of_api_cluster_and_store_are_those_of_one_etcd() -> None:
 @pytest.mark.parametrize("text", ["", "3.6", "3.6.x", "3.6.0.1", "v3.6.0", "3.6.\u0661", "3..1"])
 def test_what_is_no_version_has_no_minor(text: str) -> None:
     assert minor_of(text) is None
+
+
+def test_versions_are_sorted_by_number():
+    marks = ["0.10.0", "0.9.10", "edited", "0.9.2"]
+    assert versions_among(marks) == ["0.9.2", "0.9.10", "0.10.0"]

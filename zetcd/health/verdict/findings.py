@@ -5,6 +5,7 @@ from __future__ import annotations
 from collections.abc import Iterator, Sequence
 from typing import Final
 
+from zetcd.common.version import in_release_order
 from zetcd.health.quota.findings import space_findings
 from zetcd.health.replacement import refusal_to_replace
 from zetcd.health.serving import Requirement
@@ -421,7 +422,7 @@ def _versions(roster: Roster) -> Iterator[Finding]:
         if roster.leader in silent:
             text += " Lagging members cannot be detected without the leader's report."
         yield Finding(codes.NO_REPORT, Severity.NOTE, text, (), _ids(silent))
-    versions = sorted(
+    versions = in_release_order(
         {e.version for e in roster.members if e.answers and not e.is_version_assumed} - {""}
     )
     if len(versions) > 1:
