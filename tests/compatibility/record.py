@@ -26,6 +26,7 @@ RELEASES: Final = {
     "0.6.0": "a80cd185",
     "0.7.0": "b7e9acbe",
     "0.8.0": "18724549",
+    "0.9.0": "ca032bf3",
 }
 PREVIOUS_RELEASE: Final = list(RELEASES)[-1]
 #: The releases that reject the current data formats.
@@ -52,7 +53,7 @@ RECORDED: Final = {
         "spare_segments",
     ),
 }
-RECORDED["0.7.0"] = RECORDED["0.8.0"] = (*RECORDED["0.6.0"], "reserves")
+RECORDED["0.7.0"] = RECORDED["0.8.0"] = RECORDED["0.9.0"] = (*RECORDED["0.6.0"], "reserves")
 
 
 def recorded(release: str, name: str) -> Path:

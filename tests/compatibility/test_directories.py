@@ -68,8 +68,10 @@ def check_offline(node: Node, expected: dict[str, Any], scratch: Path) -> None:
         ("0.6.0", "three", 3, "killed"),
         ("0.7.0", "one", 1, "stopped"),
         ("0.8.0", "one", 1, "stopped"),
+        ("0.9.0", "one", 1, "stopped"),
         ("0.7.0", "three", 3, "killed"),
         ("0.8.0", "three", 3, "killed"),
+        ("0.9.0", "three", 3, "killed"),
     ],
 )
 def test_members_of_a_released_version_open_whole(

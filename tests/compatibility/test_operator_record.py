@@ -15,7 +15,7 @@ from zetcd.operator.effects import facts
 from zetcd.operator.world import ObservedState
 
 
-@pytest.mark.parametrize("release", ["0.3.0", "0.4.0", "0.5.0", "0.6.0", "0.7.0", "0.8.0"])
+@pytest.mark.parametrize("release", ["0.3.0", "0.4.0", "0.5.0", "0.6.0", "0.7.0", "0.8.0", "0.9.0"])
 def test_the_record_of_a_released_operator_is_read_whole_and_moved_to_the_status(
     release: str,
 ) -> None:

@@ -14,7 +14,7 @@ from zetcd.runtime.files.durable import OSFileSystem
 from zetcd.runtime.files.log_storage import open_log
 
 
-@pytest.mark.parametrize("release", ["0.6.0", "0.7.0", "0.8.0"])
+@pytest.mark.parametrize("release", ["0.6.0", "0.7.0", "0.8.0", "0.9.0"])
 @pytest.mark.parametrize("name", [WAITING, RENAME_LOST])
 def test_a_log_with_a_spare_segment_keeps_its_entries_and_takes_more(release, name, tmp_path):
     expected = unpack(recorded(release, "spare_segments"), name, tmp_path)
@@ -25,7 +25,7 @@ def test_a_log_with_a_spare_segment_keeps_its_entries_and_takes_more(release, na
 
 @pytest.mark.parametrize("name", RESERVE_NAMES)
 def test_a_log_with_a_reserve_keeps_its_entries_and_takes_more(name, tmp_path):
-    for release in ("0.7.0", "0.8.0"):
+    for release in ("0.7.0", "0.8.0", "0.9.0"):
         expected = unpack(recorded(release, "reserves"), name, tmp_path / release)
         wal = tmp_path / release / name / "data/wal"
         assert set((wal / name).read_bytes()) == {0}

@@ -13,7 +13,7 @@ from zetcd import __version__
 pytestmark = pytest.mark.kubernetes
 
 
-@pytest.mark.parametrize("release", ["0.3.0", "0.4.0", "0.5.0", "0.6.0", "0.7.0", "0.8.0"])
+@pytest.mark.parametrize("release", ["0.3.0", "0.4.0", "0.5.0", "0.6.0", "0.7.0", "0.8.0", "0.9.0"])
 def test_chart_and_members_go_up_and_back(namespace, image, released, release, writer):
     shared_claim(namespace)
     limit_memory(namespace, release)

@@ -99,7 +99,7 @@ def test_members_of_0_3_0_go_up_within_their_quota(
     new_operator(namespace).start()
     images = {
         each: released(each).image
-        for each in ("0.3.0", "0.4.0", "0.5.0", "0.6.0", "0.7.0", "0.8.0")
+        for each in ("0.3.0", "0.4.0", "0.5.0", "0.6.0", "0.7.0", "0.8.0", "0.9.0")
     }
     images[__version__] = image
     main.create(
