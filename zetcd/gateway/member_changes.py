@@ -2,7 +2,8 @@
 
 The leader's raft actor decides whether a change may be proposed, and this member's apply actor reports when the change
 has completed. A change may be rejected because there is no leader or because another change is in progress. In either
-case, the rejected change has had no effect, so it is retried until the request times out.
+case, the rejected change has had no effect, so it is retried. If the leader still rejects it just before the
+deadline, the client is told the reason.
 
 Invariants
     - A change that may have been appended to the log is never retried.
@@ -26,6 +27,7 @@ from zetcd.errors import (
     NotLeader,
     RequestTooManyRequests,
     RetryClass,
+    Unhealthy,
     UnknownOutcome,
     error_of,
 )
@@ -51,6 +53,8 @@ from zetcd.messages.raft import ConfChange, ConfChangeType
 
 #: Delay before retrying a change that failed with a transient error.
 RETRY_SECONDS: Final = 0.05
+#: The leader's reason for a rejection is reported this long before the deadline, while the client is still waiting.
+_REPORT_SECONDS: Final = 0.25
 #: Maximum number of peer URLs per member. etcd has no such limit, but zetcd's messages must be bounded in size.
 _URLS_MAX: Final = 16
 #: The maximum length of a peer URL.
@@ -147,6 +151,11 @@ class MemberChanges:
         if change is None:
             return
         change.pending.is_proposed = False
+        deadline = min(change.pending.deadline, change.pending.client_deadline or float("inf"))
+        if refusal.error == RequestTooManyRequests.number and now >= deadline - _REPORT_SECONDS:
+            self._changes.remove(change)
+            self._replies.fail(change.pending, Unhealthy(refusal.detail))
+            return
         if refusal.error in _TRANSIENT_ERRORS:
             change.request_id = 0
             change.send_at = now + RETRY_SECONDS

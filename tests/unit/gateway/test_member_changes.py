@@ -15,6 +15,7 @@ from zetcd.errors import (
     RequestTooManyRequests,
     RetryClass,
     Timeout,
+    Unhealthy,
     UnknownOutcome,
 )
 from zetcd.gateway.member_changes import RETRY_SECONDS
@@ -225,3 +226,13 @@ def test_a_client_that_left_is_not_asked_for_again(stage: Stage) -> None:
     stage.turn(1.0)
     stage.turn(1.0)
     assert not stage.taken(ChangeMember)
+
+
+def test_a_lasting_refusal_gives_its_reason_before_the_deadline(stage: Stage) -> None:
+    request_id = stage.request(MemberRemoveRequest(NODE + 1), deadline_ms=1000)
+    refuse(stage, asked(stage), RequestTooManyRequests.number, "no majority")
+    stage.turn(0.8)
+    refuse(stage, asked(stage), RequestTooManyRequests.number, "no majority")
+    stage.turn()
+    error = stage.error(request_id)
+    assert (error.number, error.detail) == (Unhealthy.number, "no majority")

@@ -101,7 +101,7 @@ def refusal(r: Raft, changes: Sequence[bytes]) -> RefusalReason | None:
     if is_last_voter and change.type == ConfChangeType.REMOVE_NODE:
         return RefusalReason.CONF_CHANGE_INVALID
     if _would_lose_quorum(r, change):
-        return RefusalReason.CONF_CHANGE_PENDING
+        return RefusalReason.TOO_FEW_VOTERS
     return None
 
 
@@ -113,7 +113,8 @@ def _would_lose_quorum(r: Raft, change: ConfChange) -> bool:
     this leader. A two-voter cluster is exempt, provided that no other voter change is in progress.
 
     Only a leader can admit a log, so a removal must also leave a majority that is known to be admitted. Otherwise, the
-    cluster might never elect a leader again, even with all members running.
+    cluster might never elect a leader again, even with all members running. A member that has been silent for an
+    election timeout does not count, because it may have lost its disk since it was admitted.
     """
     conf, progress = r.conf, r.progress
     peers = [
@@ -123,7 +124,9 @@ def _would_lose_quorum(r: Raft, change: ConfChange) -> bool:
     counting = {r.node_id, *(peer for peer in peers if progress[peer].recent_active)}
     voters = next_conf_state(conf, change).voters
     removes_vote = 2 < len(voters) < len(conf.voters) and change.node_id in admitted
-    if removes_vote and not quorum.has_majority(voters, admitted):
+    since = r.fitness.now - r.options.election_ticks
+    heard = {r.node_id, *(peer for peer in peers if progress[peer].heard_at >= since)}
+    if removes_vote and not quorum.has_majority(voters, heard):
         return True
     if change.type == ConfChangeType.ADD_NODE and len(voters) > max(2, len(conf.voters)):
         return not quorum.has_majority(voters, counting)

@@ -55,6 +55,7 @@ class Progress:
         "awaited_index",
         "caught_up_at",
         "echoed_probe",
+        "heard_at",
         "held_index",
         "hold_target_index",
         "inflights",
@@ -103,6 +104,8 @@ class Progress:
         self.is_paced_send_due = False
         #: Whether the peer has responded since the last quorum check.
         self.recent_active = False
+        #: The tick of the peer's latest response to an append or a heartbeat.
+        self.heard_at: Ticks = 0
         #: Whether the peer reports that it is fit to lead (`fitness`).
         self.is_fit = True
         #: The latest probe that the peer has echoed in a heartbeat response (`sync_probe`).

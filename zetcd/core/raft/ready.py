@@ -43,6 +43,8 @@ class RefusalReason(IntEnum):
     READ_TIMEOUT = 10
     #: The read was forwarded to a member that is not the leader or has too many pending reads.
     READ_REJECTED = 11
+    #: After the configuration change, too few members would be known to be able to vote.
+    TOO_FEW_VOTERS = 12
 
     @property
     def is_too_many_requests(self) -> bool:

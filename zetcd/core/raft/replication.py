@@ -203,6 +203,7 @@ def handle_append_resp(r: Raft, m: AppendResp) -> None:
     if progress is None or m.index > r.log.last_index:
         return
     progress.recent_active = True
+    progress.heard_at = r.fitness.now
     if m.rejected:
         _backtrack(r, m, progress)
         return
@@ -268,6 +269,7 @@ def handle_heartbeat_resp(r: Raft, m: HeartbeatResp) -> None:
             _record_match(r, progress, m.agreed_index)
         recovery.supersede_if_due(r, m.sender, progress)
     progress.recent_active = True
+    progress.heard_at = r.fitness.now
     progress.wants_commit_updates = m.wants_commit_updates
     progress.is_fit = m.is_fit
     if m.probe_index >= progress.echoed_probe:

@@ -19,6 +19,7 @@ from tests.unit.core.raft.nodes import (
 from zetcd.core.raft.membership import bootstrap_entries
 from zetcd.core.raft.options import RaftStart
 from zetcd.core.raft.raw_node import RawNode
+from zetcd.core.raft.ready import RefusalReason
 from zetcd.core.raft.recovery import RecoveryStatus
 from zetcd.messages.cluster import Member
 from zetcd.messages.codec import encode
@@ -406,6 +407,20 @@ def test_a_removal_leaves_a_majority_that_is_known_to_be_admitted(removed, must_
         acknowledge(node, node.status().last_index, 4)
         persist(node)
     assert node.propose(removal) is None
+
+
+@pytest.mark.parametrize("ticks", [11, 20])
+@pytest.mark.parametrize(("removed", "refusal"), [(2, RefusalReason.TOO_FEW_VOTERS), (5, None)])
+def test_a_removal_does_not_count_on_silent_members(removed, refusal, ticks) -> None:
+    """Members 4 and 5 may have lost their disks. At tick 20, the quorum check has just forgotten who is active."""
+    node = leader_of(replace(start_of(), conf_state=ConfState((1, 2, 3, 4, 5))))
+    acknowledge(node, node.last_index, 2, 3, 4, 5)
+    for _ in range(ticks):
+        acknowledge(node, node.last_index, 2, 3)
+        node.tick()
+        persist(node)
+    removal = [(EntryType.CONF_CHANGE, encode(ConfChange(ConfChangeType.REMOVE_NODE, removed)))]
+    assert node.propose(removal) is refusal
 
 
 def test_a_voter_is_added_only_if_the_present_ones_are_enough_to_elect_a_leader() -> None:
