@@ -11,6 +11,7 @@ from collections import deque
 from typing import Final, NamedTuple
 
 from zetcd.common.scalars import NodeID
+from zetcd.runtime.peers.lane_monitor import LinkState
 from zetcd.runtime.peers.links import KIND_RAFT, PeerFrame
 
 #: Maximum number of frames queued between two members. Further sends fail, as they would on a full pipe.
@@ -41,6 +42,8 @@ class MemoryNetwork:
         #: The network's owner may drop, duplicate and reorder these frames.
         self.in_flight: deque[FrameInFlight] = deque()
         self._links: dict[NodeID, MemoryPeerLinks] = {}
+        #: The state of each one-way link, by sender and receiver. A closed link accepts no frames.
+        self.states: dict[tuple[NodeID, NodeID], LinkState] = {}
 
     def attach(self, node_id: NodeID, links: MemoryPeerLinks) -> None:
         """Make ``node_id`` reachable, replacing any earlier incarnation."""
@@ -53,7 +56,8 @@ class MemoryNetwork:
 
     def send(self, frame: FrameInFlight) -> bool:
         """Queue a frame. Return False if the receiver is not attached or its queue is full."""
-        if frame.to not in self._links or self._is_full(frame):
+        is_closed = self.states.get(frame[:2], LinkState()).is_closed
+        if is_closed or frame.to not in self._links or self._is_full(frame):
             return False
         self.in_flight.append(frame)
         return True
@@ -133,6 +137,9 @@ class MemoryPeerLinks(MemoryPeerSender):
 
     def reconnect_entries(self, to: NodeID) -> None:
         """Do nothing, because these links have no connections."""
+
+    def link_state(self, to: NodeID) -> LinkState:
+        return self._network.states.get((self._node_id, to), LinkState())
 
     def url_in_use(self, to: NodeID) -> str:
         """Return a peer's first URL."""

@@ -94,7 +94,7 @@ LOST_LEADERS: Final = (
     Mutant(
         "unbound batch is repeated",
         "a write that an earlier release relays is applied twice",
-        (Edit(_BATCHING, "if batch.is_bound and batch.term", "if batch.term"),),
+        (Edit(_BATCHING, "batch.is_bound and batch.term < reached", "batch.term < reached"),),
         NamedTests(
             _LOST_WRITES, "takes an unbound proposal that arrives after the gateway's barrier"
         ),
@@ -112,5 +112,11 @@ LOST_LEADERS: Final = (
         NamedTests(
             _LOST_WRITES, "takes a write while the apply actor starts, just before an election"
         ),
+    ),
+    Mutant(
+        "a sent proposal is sent again",
+        "a write that the link has accepted is applied twice",
+        (Edit("zetcd/actors/raft/proposals.py", " if each[1].data not in sent", ""),),
+        _SEEDS,
     ),
 )

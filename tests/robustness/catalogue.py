@@ -23,6 +23,7 @@ from tests.robustness.faults.leader_loss import WAYS, MixedLeaders
 from tests.robustness.faults.log_files import FlippedBits, FlippedStoreBits, LostSectors, TornTail
 from tests.robustness.faults.network import BadNetwork, Flapping, Partition
 from tests.robustness.faults.processes import KillActor, KillMember, StopActor, StopReader
+from tests.robustness.faults.resets import MixedResets
 from tests.robustness.faults.snapshots import Blackhole, HurtStream
 from tests.robustness.faults.stores import EmptyDisk, LongReplay, RebuiltStore, ReturningDisk
 
@@ -144,6 +145,7 @@ def _stores() -> list[FaultFactory]:
 def _leaders() -> list[FaultFactory]:
     return [
         MixedLeaders,
+        MixedResets,
         *(partial(CatchUp, way, sync_ms=100 if way == "stopped" else 0) for way in WAYS),
         *(partial(SnapshotTransfer, way, has_tls=way == "paused") for way in WAYS),
         *(partial(LearnerJoin, way) for way in WAYS),

@@ -51,6 +51,7 @@ class Faults:
         self._world = world
         self._rng = world.rng("faults")
         self._gateways = world.rng("faults of gateways")
+        self._resets = world.rng("resets")
         self._nodes = nodes
         self._network = network
         self._invariants = invariants
@@ -91,6 +92,9 @@ class Faults:
         self._world.after(1.0, self._next)
         for _ in range(self._rng.randint(1, 4)):
             self._world.after(self._rng.uniform(0.5, 6.0), self._lose_disk)
+        if self._network.has_connections:
+            for _ in range(self._resets.choice((0, 2, 6))):
+                self._world.after(self._resets.uniform(1.0, 6.0), self._reset_connections)
         if not self._world.is_mild:
             rng = self._world.rng("hung votes")
             if rng.random() < _HUNG_VOTE_CHANCE:
@@ -275,6 +279,18 @@ class Faults:
                 self._network.links[pair].is_cut = False
 
         self._world.after(seconds, mend)
+
+    def _reset_connections(self) -> None:
+        """Close some or all connections of a running member, so that it may look crashed."""
+        if self.is_over:
+            return
+        rng = self._resets
+        leader = max(self._nodes, key=lambda node: node.led_term)
+        share = rng.choice((0.5, 1.0))
+        pairs = self._links_of(rng.choice((leader, rng.choice(self._nodes))))
+        self._network.reset(
+            [pair for pair in pairs if rng.random() < share], rng.uniform(0.01, 1.2)
+        )
 
     def _cut_one_way(self) -> None:
         if self._network.links:

@@ -95,6 +95,7 @@ class _LostLeader(Cluster):
         self._loss = LOSSES[world.seed % len(LOSSES)]
         self._followers = FOLLOWERS[world.seed % len(FOLLOWERS)]
         super().__init__(world)
+        self.network.has_connections = True
         self._admin = Client("administrator", self.scene, is_native=True)
 
     def _machines(self) -> tuple[int, list[Config]]:

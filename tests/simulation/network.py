@@ -5,7 +5,7 @@ Each direction between two nodes has its own state, so that a partition can be o
 
 from __future__ import annotations
 
-from collections import deque
+from collections import Counter, deque
 from collections.abc import Callable
 from typing import Final
 
@@ -16,6 +16,7 @@ from zetcd.common.scalars import NodeID
 from zetcd.common.version import LOG_VERSION
 from zetcd.messages.codec import UnionDecoder
 from zetcd.messages.raft import ForwardProposal, PeerMessage
+from zetcd.runtime.peers.lane_monitor import LinkState
 from zetcd.runtime.peers.links import KIND_RAFT, PeerFrame
 
 _PEER: Final = UnionDecoder(PeerMessage)
@@ -46,15 +47,41 @@ class Network:
             (sender, to): Link() for sender in self.node_ids for to in self.node_ids if sender != to
         }
         self._ends: dict[NodeID, SimulatedLinks] = {}
+        #: Whether connections can close. Regressions and mutants rely on the schedules of the lower seeds.
+        self.has_connections = world.seed > 2000
+        self._close_rng = world.rng("closed connections")
+        self._closed_counts: Counter[tuple[NodeID, NodeID]] = Counter()
+        self._closed_until: dict[tuple[NodeID, NodeID], float] = {}
+        self._crashed: set[NodeID] = set()
         self.snares: list[Snare] = []
         self.snapshots = SnapshotNetwork(world, lambda sender, to: self.links[sender, to])
 
     def attach(self, node_id: NodeID, end: SimulatedLinks) -> None:
         self._ends[node_id] = end
+        self._crashed.discard(node_id)
 
     def detach(self, node_id: NodeID, end: SimulatedLinks) -> None:
         if self._ends.get(node_id) is end:
             del self._ends[node_id]
+            # A machine that loses power closes nothing.
+            if self.has_connections and self._close_rng.random() < 0.75:
+                self._crashed.add(node_id)
+                self._closed_counts.update(pair for pair in self.links if pair[1] == node_id)
+
+    def reset(self, pairs: list[tuple[NodeID, NodeID]], seconds: float) -> None:
+        """Close connections between running members for a while. A frame in flight may or may not arrive."""
+        self._world.note("reset", f"{len(pairs)} connections for {seconds:.3f} s")
+        self._closed_counts.update(pairs)
+        self._closed_until.update(dict.fromkeys(pairs, self._world.now + seconds))
+
+    def _is_reset(self, sender: NodeID, to: NodeID) -> bool:
+        return self._world.now < self._closed_until.get((sender, to), 0.0)
+
+    def link_state(self, sender: NodeID, to: NodeID) -> LinkState:
+        if not self.has_connections or (sender, to) not in self.links:
+            return LinkState()
+        is_closed = to in self._crashed or self._is_reset(sender, to)
+        return LinkState(f"{to:x}", self._closed_counts[sender, to], is_closed)
 
     def transmit(self, sender: NodeID, to: NodeID, kind: int, body: bytes) -> bool:
         """Send a frame. Return False if the sender can detect that the receiver is down."""
@@ -66,7 +93,7 @@ class Network:
         frame = PeerFrame(
             sender, kind, memoryview(body), 0 if sender in self.released else LOG_VERSION
         )
-        if to not in self._ends and rng.random() < 0.5:
+        if self._is_reset(sender, to) or (to not in self._ends and rng.random() < 0.5):
             return False
         if link.is_cut or rng.random() < link.loss:
             self._world.counts["lost"] = self._world.counts.get("lost", 0) + 1
@@ -96,6 +123,8 @@ class Network:
         self._world.after(self._late_rng.uniform(*_LATE_SECONDS), arrive)
 
     def _arrive(self, frame: PeerFrame, to: NodeID) -> None:
+        if self._is_reset(frame.sender, to) and self._close_rng.random() < 0.5:
+            return
         end = self._ends.get(to)
         if end is not None and not self.links[frame.sender, to].is_cut:
             self._world.note_bytes(frame.body)
@@ -104,6 +133,7 @@ class Network:
 
     def heal(self) -> None:
         """Clear the faults on all links."""
+        self._closed_until.clear()
         for key in self.links:
             self.links[key] = Link()
 
@@ -160,7 +190,10 @@ class SimulatedLinks(SimulatedSender):
         network.attach(node_id, self)
 
     def reconnect_entries(self, to: NodeID) -> None:
-        """Do nothing, because these links have no connections."""
+        """Do nothing, because entries have no connection of their own."""
+
+    def link_state(self, to: NodeID) -> LinkState:
+        return self._network.link_state(self._node_id, to)
 
     def url_in_use(self, to: NodeID) -> str:
         return self._peers.get(to, ("",))[0]

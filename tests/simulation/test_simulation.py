@@ -255,3 +255,8 @@ def test_the_same_seed_gives_the_same_run_whatever_the_hash_seed() -> None:
         assert run_seed(number).digest == here
         assert run_seed(number + 1).digest != here
     assert digest_in_new_process(number, "1") == digest_in_new_process(number, "2") == here
+
+
+@pytest.mark.timeout(600)
+def test_promises_hold_while_connections_close() -> None:
+    assert sum(run(number).get("reset", 0) for number in range(2001, 2007))

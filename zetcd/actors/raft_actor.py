@@ -106,6 +106,7 @@ from zetcd.messages.storage import (
 )
 from zetcd.runtime.lmdb.memory_budget import wal_window_bytes
 from zetcd.runtime.mailbox import Address
+from zetcd.runtime.peers.lane_monitor import LinkState
 from zetcd.runtime.peers.links import (
     KIND_CONTROL,
     KIND_JOIN,
@@ -201,6 +202,8 @@ class RaftActor(Actor):
         self._rng = rng
         self._log = structlog.get_logger()
         self._links = links
+        #: The state in which the link to the leader was last seen open.
+        self._leader_link = LinkState()
         self._peers = Peers(config, links, self.clock.now(), self._send_to_supervisor)
         self._peers.await_core()
         self._started_ms = started_ms
@@ -336,7 +339,9 @@ class RaftActor(Actor):
             ready = core.ready()
             self._perform(ready)
             has_more = ready.has_more
-        ticker.idle_ticks = 0 if self.is_draining else core.idle_ticks()
+        self._proposals.finish_iteration(now)
+        is_busy = self.is_draining or self._proposals.is_blocked
+        ticker.idle_ticks = 0 if is_busy else core.idle_ticks()
 
     def wait_seconds(self, now: float) -> float:
         """Return the number of seconds until the next tick that has work scheduled."""
@@ -352,11 +357,21 @@ class RaftActor(Actor):
 
     def _after_ticks(self, core: RawNode, now: float) -> None:
         """Notify the other actors and members of any changes since the last call."""
+        self._check_leader_link(core)
         self._release.notify_wal(core)
         self._aside.check(core, now, has_store=self._is_apply_synced)
         self._report_health(core, now)
         self._history_log.check(core, now)
         self._new_log.report(core, self._info, now)
+
+    def _check_leader_link(self, core: RawNode) -> None:
+        """Tell the core whether the connection to the leader is closed, and the gateways once it has been replaced."""
+        link = self._links.link_state(core.leader)
+        core.report_leader_link(is_closed=link.is_closed)
+        if link.url and not link.is_closed and link != self._leader_link:
+            self._leader_link = link
+            count = self._info.reconnect_count + 1
+            self._report_serving_state(msgspec.structs.replace(self._info, reconnect_count=count))
 
     def _report_serving_state(self, info: LeaderInfo) -> None:
         """Notify the gateways and the other members if this member's serving state has changed."""
@@ -424,7 +439,10 @@ class RaftActor(Actor):
     def _perform(self, ready: Ready) -> None:
         """Carry out the work in a `Ready`, in the documented order."""
         for message in ready.messages:
-            self._send_to_peer(message)
+            if type(message) is BoundProposal or type(message) is ForwardProposal:
+                self._proposals.forward(message, self._send_to_peer)
+            else:
+                self._send_to_peer(message)
         if ready.append is not None:
             self._writes.add(ready.append)
         if ready.snapshot is not None and self._is_apply_synced:
@@ -444,7 +462,8 @@ class RaftActor(Actor):
         if ready.soft_state is not None:
             self._announce_leader(ready.soft_state)
 
-    def _send_to_peer(self, message: PeerMessage) -> None:
+    def _send_to_peer(self, message: PeerMessage) -> bool:
+        """Send a message, and return whether the link accepted it."""
         if type(message) is InstallSnapshot:
             message = self._snapshots.with_source(message)
         body = encode(message)
@@ -458,6 +477,7 @@ class RaftActor(Actor):
         self._metrics.sent(message, message.to, len(body), now, is_sent=is_sent)
         if not is_sent and self._core is not None:
             self._core.report_unreachable(message.to)
+        return is_sent
 
     # --- startup and resync -------------------------------------------------------------------------
 
@@ -467,7 +487,6 @@ class RaftActor(Actor):
             self._liveness.apply.restarted()
             self._is_apply_synced = False
             self._feed.forget()
-            self._proposals.forget(APPLY)
             self._reads.lessor_restarted()
             self._versions.send()
             if self._core is not None:
@@ -482,8 +501,13 @@ class RaftActor(Actor):
             self.mailbox.send(WAL, self._reachable)
         elif neighbour == SNAPSHOT:
             self.mailbox.send(SNAPSHOT, self._reachable)
+        self._proposals.forget(neighbour)
         self.parts.neighbour_started(neighbour)
-        self.mailbox.send(neighbour, self._info)
+        self._send_leader_info(neighbour)
+
+    def _send_leader_info(self, neighbour: Address) -> None:
+        info = self._reads.for_lessor(self._info) if neighbour == APPLY else self._info
+        self.mailbox.send(neighbour, info)
 
     def _on_wal_state(self, state: WalState) -> None:
         assert self._core is None, (
@@ -638,7 +662,12 @@ class RaftActor(Actor):
         before = self._info
         assert self._core is not None
         info = LeaderInfo(
-            state.term, state.leader, state.role, state.is_learner, serves_from=before.serves_from
+            state.term,
+            state.leader,
+            state.role,
+            state.is_learner,
+            serves_from=before.serves_from,
+            reconnect_count=before.reconnect_count,
         )
         self._info = with_serving_state(info, self._core)
         self._health.changed(self._info)
@@ -656,7 +685,7 @@ class RaftActor(Actor):
             self.become_ready()
         for each in neighbours(self._config, 0):
             if each != WAL:
-                self.mailbox.send(each, self._info)
+                self._send_leader_info(each)
 
     def _on_transfer(self, request: TransferLeader) -> None:
         if self._core is not None:

@@ -11,6 +11,7 @@ handled in the same way when the raft actor has reached one of its limits.
 Invariants
     - Each request belongs to one batch at a time, and each batch is proposed only once. A request returns to the queue
       only if its batch was refused, or can no longer be committed (`ProposalQueue.repeat_lost`).
+    - The queue is in order of arrival. After an election, it waits until it is known which batches will return.
     - An unknown outcome is reported to the client as `Timeout` or `UnknownOutcome`, with the retry class AMBIGUOUS. If
       a proposal is rejected before any member has accepted it, the retry class is SAFE.
 """
@@ -135,6 +136,10 @@ def _is_awaited(pending: Pending, now: float) -> bool:
     return pending.is_open and now < pending.deadline and (own is None or now < own)
 
 
+def _arrival_number(queued: tuple[Pending, int]) -> int:
+    return queued[0].arrival_number
+
+
 @dataclass(slots=True)
 class _Batch:
     """A proposed batch that is waiting for its results."""
@@ -201,7 +206,10 @@ class ProposalQueue:
         #: The monotonic time until which proposals are paused, or 0 if they are not paused.
         self._retry_at = 0.0
         self._last_batch_id = 0
+        self._last_arrival_number = 0
         self._term: Term = 0
+        #: The ids of the bound batches of earlier terms that may still return to the queue.
+        self._in_doubt: set[int] = set()
         #: Returns the per-request cost limit for a user. Until all members support cost limits, this callback is None
         #: and log entries omit the limits.
         self.budget_of: Callable[[str], Budget] | None = None
@@ -231,6 +239,8 @@ class ProposalQueue:
         """
         if self._waiting_bytes >= self._bytes_max and pending.body_bytes > SMALL_REQUEST_BYTES:
             raise RequestTooManyRequests(f"{self._waiting_bytes} bytes are waiting to be proposed")
+        self._last_arrival_number += 1
+        pending.arrival_number = self._last_arrival_number
         size = pending.body_bytes + _REQUEST_OVERHEAD_BYTES
         self._waiting.append((pending, size))
         self._waiting_bytes += size
@@ -281,12 +291,16 @@ class ProposalQueue:
         return proposals
 
     def _is_held(self, now: float) -> bool:
-        """Return whether proposals are being held back because the raft actor would reject them."""
-        return self._awaits_leader and (not self._has_leader or now < self._retry_at)
+        """Return whether proposals are being held back, either until a retry is due or until there is news."""
+        return self._awaits_news() or (self._awaits_leader and now < self._retry_at)
+
+    def _awaits_news(self) -> bool:
+        """Return whether proposals wait for a leader, or for the barrier that shows which earlier ones were lost."""
+        return bool(self._in_doubt) if self._has_leader else self._awaits_leader
 
     def wake_at(self) -> float:
         """Return the time at which `take` should next be called, or infinity if it must wait for new input."""
-        if self._awaits_leader and not self._has_leader:
+        if self._awaits_news():
             return float("inf")
         return max(self._retry_at, self._slot_at()) if self._waiting else float("inf")
 
@@ -418,6 +432,8 @@ class ProposalQueue:
             return []
         if batch.holds_slot:
             self._slots_used -= 1
+        else:
+            self._in_doubt.discard(batch_id)
         return batch.pendings
 
     def requests_of(self, batch_id: int) -> list[Pending]:
@@ -472,19 +488,27 @@ class ProposalQueue:
 
     def _requeue(self, batch_id: int, now: float) -> int:
         """Requeue the requests of a batch that had no effect, in order, unless they have ended. Return their number."""
-        count = 0
-        for pending in reversed(self._remove(batch_id)):
+        returned: list[tuple[Pending, int]] = []
+        for pending in self._remove(batch_id):
             pending.is_proposed = False
             if not _is_awaited(pending, now):
                 self._replies.fail(pending, as_safe_to_retry(Timeout()))
                 continue
-            count += 1
             size = len(encode(pending.request)) + _REQUEST_OVERHEAD_BYTES
-            self._waiting.appendleft((pending, size))
+            returned.append((pending, size))
             self._waiting_bytes += size
             if size > _SMALL_BYTES:
                 self._large_bytes += size
-        return count
+        self._merge(returned)
+        return len(returned)
+
+    def _merge(self, returned: list[tuple[Pending, int]]) -> None:
+        """Put requests back in their order of arrival. Only requests that returned earlier can be ahead of them."""
+        last = max(map(_arrival_number, returned), default=0)
+        front = list(returned)
+        while self._waiting and _arrival_number(self._waiting[0]) < last:
+            front.append(self._waiting.popleft())
+        self._waiting.extendleft(sorted(front, key=_arrival_number, reverse=True))
 
     def set_has_leader(self, *, is_known: bool) -> None:
         """Record whether a leader is currently known."""
@@ -504,11 +528,18 @@ class ProposalQueue:
             self._large_bytes = 0
 
     def leader_changed(self, term: Term) -> None:
-        """Record a new term and free all in-flight slots, so that lost proposals cannot block new ones.
+        """Record a new term.
 
         Batches from earlier terms remain pending, because the new leader may have them in its log.
         """
         self._term = term
+        self._in_doubt = {
+            key for key, batch in self._batches.items() if batch.is_bound and batch.term < term
+        }
+        self.free_slots()
+
+    def free_slots(self) -> None:
+        """Free all in-flight slots, so that lost proposals cannot block new ones. Their batches stay open."""
         self._slots_used = 0
         for batch in self._batches.values():
             batch.holds_slot = False
@@ -526,6 +557,8 @@ class ProposalQueue:
         for batch_id, batch in list(self._batches.items())[::-1]:
             if batch.is_bound and batch.term < reached.term and batch_id > reached.unsent_batch_id:
                 self.repeated_count += self._requeue(batch_id, now)
+            elif batch.term < reached.term:
+                self._in_doubt.discard(batch_id)
 
     def fail_older_than(
         self, term: Term, error: ZetcdError, is_at_work: Callable[[Pending], bool], now: float
@@ -594,6 +627,7 @@ class ProposalQueue:
     def check(self) -> None:
         holders = sum(batch.holds_slot for batch in self._batches.values())
         assert self._slots_used == holders
+        assert self._in_doubt <= set(self._batches)
         assert self._slots_used <= self._batches_inflight_max + _SPREAD_BATCHES_MAX
         assert self._waiting_bytes == sum(size for _, size in self._waiting)
         assert self._large_bytes == sum(size for _, size in self._waiting if size > _SMALL_BYTES)

@@ -294,6 +294,8 @@ class NodeMessageHandler:
             self._timeouts.leader_lost_at = now
         if info.term != before.term:
             self._queues.proposals.leader_changed(info.term)
+        elif info.reconnect_count != before.reconnect_count:
+            self._queues.proposals.free_slots()
         self._queues.proposals.set_has_leader(is_known=bool(info.leader))
         self._queues.proposals.leader_accepts_bound = info.accepts_bound
         self._queues.changes.has_leader = bool(info.leader)

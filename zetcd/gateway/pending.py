@@ -65,6 +65,7 @@ class Pending:
     """
 
     __slots__ = (
+        "arrival_number",
         "body_bytes",
         "caller",
         "client_deadline",
@@ -123,6 +124,8 @@ class Pending:
         #: Whether the request has been proposed and may therefore be in the log, even if the client never gets a
         #: response.
         self.is_proposed = False
+        #: The place of a write in the order in which writes reached the proposal queue.
+        self.arrival_number = 0
         #: Size of the response data that was handled in parts or left encoded. See `long_lists`.
         self.parts_bytes = 0
         #: The leader's response, if data from the local store still has to be added to it.

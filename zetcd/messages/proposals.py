@@ -319,6 +319,10 @@ class LeaderInfo(Message, frozen=True, tag=181):
     unconfirmed_index: Index = 0
     #: Whether the leader accepts proposals that are bound to its term.
     accepts_bound: bool = False
+    #: How often the connection to a leader was replaced. Messages on the old connection may have been lost.
+    reconnect_count: int = 0
+    #: The log index that the store must reach before the lessor can renew leases. Only the apply actor is told.
+    renews_from: Index = 0
 
 
 class TransferLeader(Message, frozen=True, tag=182):

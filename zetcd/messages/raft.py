@@ -263,8 +263,8 @@ class Vote(Message, frozen=True, tag=133):
     term: Term
     last_index: Index
     last_term: Term
-    #: Whether the election is part of a leadership transfer. If so, the receiver ignores its leader lease (thesis
-    #: §3.10).
+    #: Whether the election is part of a leadership transfer, or a majority suspects that the leader has crashed. If so,
+    #: the receiver ignores its leader lease (thesis §3.10).
     is_transfer: bool = False
     stamp: int = 0
     counts_since: Index = 0

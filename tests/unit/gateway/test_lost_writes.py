@@ -121,3 +121,41 @@ def test_writes_are_not_bound_until_a_new_apply_actor_can_send_their_results(sta
     stage.step_node(MemberTable(MEMBERS, log_version=4))
     assert_unknown(stage, request_id)
     assert send(stage)[1].bound_term == TERM + 1
+
+
+def values_of(proposals):
+    return [request.value for each in proposals for request in decode(each.data).requests]
+
+
+@pytest.mark.parametrize("refused", [(), (1, 2), (2,), (0, 1, 2)])
+def test_lost_refused_and_new_writes_keep_their_order(stage, refused):
+    sent = [send(stage, PutRequest(b"k", b"%d" % number))[1] for number in range(3)]
+    stage.follow(TERM + 1)
+    for number in refused:
+        stage.step_node(ProposeRefused(sent[number].batch_id, LeaderChanged.number))
+        stage.turn()
+    stage.request(PutRequest(b"k", b"3"))
+    stage.begin_term(TERM + 1)
+    assert values_of(stage.proposals()) == [b"0", b"1", b"2", b"3"]
+
+
+def test_a_write_that_cannot_be_repeated_holds_up_no_other(stage):
+    _, proposal = send(stage)
+    stage.begin_term(TERM + 1, unsent_batch_id=proposal.batch_id)
+    assert send(stage)[1].bound_term == TERM + 1
+
+
+def test_a_new_connection_frees_the_slots_but_time_alone_does_not(stage):
+    sent = [send(stage) for _ in range(4)]
+    stage.request(PutRequest(b"k", b"later"))
+    stage.turn(2.0)
+    assert not stage.proposals()
+    stage.step_node(
+        LeaderInfo(TERM, NODE + 1, Role.FOLLOWER, accepts_bound=True, reconnect_count=1)
+    )
+    stage.turn()
+    assert values_of(stage.proposals()) == [b"later"]
+    request_id, proposal = sent[0]
+    stage.commit(proposal)
+    stage.turn()
+    assert stage.answer(request_id).header.revision == 2

@@ -74,12 +74,13 @@ class LeaderTasks:
         self._applier.lessor.promote(now, grace, is_provisional=not self._has_caught_up())
 
     def _has_caught_up(self) -> bool:
-        """Return whether the store has the term's first entry and, after a rebuild, all that it had before.
+        """Return whether the store has the term's first entry and, after a restart, all that the log had then.
 
         Until then, renewals wait, and an unapplied entry could still extend a lease.
         """
         state, info = self._applier.state, self.info
-        return state.applied_term >= info.term and state.consistent_index >= (info.serves_from or 0)
+        index = max(info.serves_from or 0, info.renews_from)
+        return state.applied_term >= info.term and state.consistent_index >= index
 
     def respond(self, now: float, backlog: Backlog | None = None) -> None:
         """Respond to the lease queries that are ready.

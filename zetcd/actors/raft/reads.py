@@ -81,6 +81,10 @@ class Reads:
         if self._core is not None:
             self._lessor_index = self._core.status().last_index
 
+    def for_lessor(self, info: LeaderInfo) -> LeaderInfo:
+        """Return ``info`` with the index for which renewals wait, so that no lease expires meanwhile."""
+        return msgspec.structs.replace(info, renews_from=self._lessor_index)
+
     def forget(self, neighbour: Address) -> None:
         """Drop any requests made by a previous incarnation of ``neighbour``."""
         self._waiting = {

@@ -58,6 +58,7 @@ Module overview
     `lone_member`  reduces the cluster to one member when the others are lost
     `fitness`      whether this member can lead        `liveness`         detects unresponsive wal and apply actors
     `idle`         computes how many ticks can pass before any work is due
+    `early_election` stops waiting for a leader whose connection has closed
     `priority`     selects the preferred leader among the eligible members
 
 Sources

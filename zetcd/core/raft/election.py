@@ -5,6 +5,7 @@ from __future__ import annotations
 from typing import TYPE_CHECKING
 
 from zetcd.core.raft import (
+    early_election,
     fitness,
     log_hold,
     membership,
@@ -104,6 +105,23 @@ def campaign_by_timeout(r: Raft) -> None:
         _request_votes(r, is_transfer=False)
 
 
+def campaign_early_if_due(r: Raft) -> None:
+    """Request pre-votes without giving up the leader, if it is this follower's turn (see `early_election`)."""
+    if early_election.take_turn(r):
+        r.votes = {r.node_id: True}
+        if may_campaign(r):
+            _send_pre_votes(r)
+
+
+def _count_early_pre_vote(r: Raft, m: PreVoteResp) -> None:
+    if m.rejected or m.term != r.term + 1:
+        return
+    r.votes[m.sender] = True
+    if _result(r) is VoteResult.WON and may_campaign(r):
+        # The new term deposes the leader even if it has just come back, so no voter may ignore this request.
+        _request_votes(r, is_transfer=True)
+
+
 def _commit_own_change(r: Raft) -> bool:
     """If this member is the only voter, commit any pending membership change that is already durable.
 
@@ -119,6 +137,12 @@ def _commit_own_change(r: Raft) -> bool:
 def _request_pre_votes(r: Raft) -> None:
     """Request pre-votes to check whether this member could win, without incrementing the term (thesis §9.6)."""
     r.become_pre_candidate()
+    _send_pre_votes(r)
+    # This member's own pre-vote does not have to be persisted, so count it immediately.
+    _count_pre_vote(r, r.node_id, is_granted=True)
+
+
+def _send_pre_votes(r: Raft) -> None:
     log, known = r.log, old_logs.known_logs(r)
     for voter in r.conf.voters:
         if voter != r.node_id:
@@ -127,8 +151,6 @@ def _request_pre_votes(r: Raft) -> None:
                     r.node_id, voter, r.term + 1, log.last_index, log.last_term, known_logs=known
                 )
             )
-    # This member's own pre-vote does not have to be persisted, so count it immediately.
-    _count_pre_vote(r, r.node_id, is_granted=True)
 
 
 def _request_votes(r: Raft, *, is_transfer: bool) -> None:
@@ -159,13 +181,14 @@ def is_protected_by_lease(r: Raft, m: Vote | PreVote) -> bool:
     """Return whether to ignore a candidate because this member recently heard from the leader (thesis §4.2.3).
 
     The leader lease prevents a removed or temporarily partitioned member from deposing a healthy leader. It does not
-    apply to the target of a leadership transfer.
+    apply to the target of a leadership transfer, or while this member suspects that the leader has crashed.
     """
     return (
         r.options.check_quorum
         and r.leader != 0
         and r.election_elapsed < r.options.election_ticks
         and not (isinstance(m, Vote) and m.is_transfer)
+        and not early_election.suspects_leader(r)
     )
 
 
@@ -208,6 +231,7 @@ def handle_pre_vote(r: Raft, m: PreVote) -> None:
         and r.log.is_up_to_date(m.last_index, m.last_term)
     ):
         r.messages.append(PreVoteResp(r.node_id, m.sender, m.term))
+        early_election.record_grant(r)
     else:
         persistence.send_response(r, refuse_pre_vote(r, m))
 
@@ -255,6 +279,8 @@ def _learn_commit(r: Raft, m: PreVoteResp | VoteResp) -> None:
 def handle_pre_vote_resp(r: Raft, m: PreVoteResp) -> None:
     """Handle a response to a `PreVote` request."""
     _learn_commit(r, m)
+    if r.suspicion.is_asking and early_election.suspects_leader(r):
+        _count_early_pre_vote(r, m)
     if r.role is not Role.PRE_CANDIDATE:
         return
     _record_recovering_voter(r, m)

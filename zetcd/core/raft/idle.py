@@ -11,7 +11,7 @@ if TYPE_CHECKING:
 
 def idle_ticks(r: Raft) -> Ticks:
     """Return how many ticks can pass before a heartbeat or election is due, or 0 if any work is in progress."""
-    if not _is_idle(r):
+    if not _is_idle(r) or r.suspicion.closed_leader:
         return 0
     options = r.options
     if r.is_leader:

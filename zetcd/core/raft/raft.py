@@ -24,6 +24,7 @@ from zetcd.core.raft import (
     replication,
 )
 from zetcd.core.raft.applying import ApplyTracker
+from zetcd.core.raft.early_election import Suspicion
 from zetcd.core.raft.fitness import Fitness
 from zetcd.core.raft.history import HistoryTracker
 from zetcd.core.raft.inflights import Inflights
@@ -120,6 +121,7 @@ class Raft:
         "rng",
         "role",
         "snapshot",
+        "suspicion",
         "term",
         "term_start",
         "trace",
@@ -173,6 +175,7 @@ class Raft:
         self.extra_election_ticks: Ticks = 0
         #: The votes that this candidate has received. Its own vote is included once it is durable.
         self.votes: dict[NodeID, bool] = {}
+        self.suspicion = Suspicion()
 
         # --- leader ---
         self.progress: dict[NodeID, Progress] = {}
@@ -400,6 +403,8 @@ def tick(r: Raft) -> None:
             # Clear the unresponsive leader even though no campaign was started, so that this member can vote for other
             # candidates.
             r.set_leader(0)
+    else:
+        election.campaign_early_if_due(r)
 
 
 # --- dispatch -----------------------------------------------------------------------------------

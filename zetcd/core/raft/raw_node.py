@@ -156,6 +156,11 @@ class RawNode:
         """Record that messages to ``peer`` were probably lost, so that it is probed before streaming resumes."""
         replication.report_unreachable(self._raft, peer)
 
+    def report_leader_link(self, *, is_closed: bool) -> None:
+        """Record whether the connection to the current leader has closed (see `early_election`)."""
+        r = self._raft
+        r.suspicion.closed_leader = r.leader if is_closed and not r.is_leader else 0
+
     def handle_greeting(
         self, sender: NodeID, greeting: Greeting | None, *, is_of_cluster: bool
     ) -> None:

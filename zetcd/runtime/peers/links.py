@@ -27,6 +27,7 @@ from zetcd.common.version import LOG_VERSION
 from zetcd.config.urls import PEER_SCHEMES, parse_url
 from zetcd.runtime.flood_gate import FloodGate
 from zetcd.runtime.listening import UNREAD_FRAMES_MAX
+from zetcd.runtime.peers.lane_monitor import LaneMonitor, LinkState
 from zetcd.runtime.peers.routes import DIRECT, Channel, PeerRoutes
 from zetcd.runtime.sockets.calls import send
 from zetcd.runtime.sockets.inlet import Inlet
@@ -137,6 +138,10 @@ class PeerLinks(PeerSender, Protocol):
         """Return whether a frame can currently be sent to a peer."""
         ...
 
+    def link_state(self, to: NodeID) -> LinkState:
+        """Read the pending events of all links, and return the state of one. Call this regularly."""
+        ...
+
     def url_in_use(self, to: NodeID) -> str:
         """Return the URL currently used to reach a peer, or an empty string if there is none."""
         ...
@@ -149,10 +154,10 @@ class PeerLinks(PeerSender, Protocol):
 class _Lanes:
     """The two connections (lanes) to a peer URL, one for urgent messages and one for log entries.
 
-    An actor that does not send entries uses a single lane.
+    An actor that does not send entries uses a single lane, and does not monitor it.
     """
 
-    __slots__ = ("_connected_at", "_context", "_routes", "entries", "urgent", "url")
+    __slots__ = ("_connected_at", "_context", "_routes", "entries", "monitor", "urgent", "url")
 
     def __init__(
         self,
@@ -163,7 +168,9 @@ class _Lanes:
         routes: PeerRoutes,
     ) -> None:
         self.url = url
-        self.urgent = peer_lane(context, (url,), _URGENT_FRAMES_MAX, routes=routes)
+        self.urgent = _unconnected_lane(context, _URGENT_FRAMES_MAX, routes)
+        self.monitor = LaneMonitor(context, self.urgent) if has_entries_lane else None
+        routes.connect(self.urgent, (url,))
         self._context = context
         self._routes = routes
         self.entries = self._entries_lane() if has_entries_lane else self.urgent
@@ -195,6 +202,9 @@ class _Lanes:
         return is_connected
 
     def close(self, linger_ms: int) -> None:
+        if self.monitor is not None:
+            self.monitor.close()
+            self.monitor = None
         self.urgent.close(linger_ms)
         self.entries.close(linger_ms)
 
@@ -242,6 +252,16 @@ class _Peer:
             self._close_unused()
         return self._current
 
+    def monitors(self) -> list[LaneMonitor]:
+        return [each.monitor for each in self._lanes.values() if each.monitor is not None]
+
+    def state(self) -> LinkState:
+        current = self.current()
+        assert current.monitor is not None
+        used = [each for each in self.monitors() if each.is_open or each.closed_count]
+        is_closed = bool(used) and not any(each.is_open for each in used)
+        return LinkState(current.url, current.monitor.closed_count, is_closed)
+
     def close(self, linger_ms: int) -> None:
         for lanes in self._lanes.values():
             lanes.close(linger_ms)
@@ -272,6 +292,23 @@ def peer_lane(
 
     Otherwise, the first URL is used.
     """
+    socket = _unconnected_lane(
+        context, frames_max, routes, is_immediate=is_immediate, is_bulk=is_bulk
+    )
+    # Connect to only one URL. A PUSH socket with multiple URLs would distribute frames among them, so they could arrive
+    # out of order.
+    routes.connect(socket, urls)
+    return socket
+
+
+def _unconnected_lane(
+    context: zmq.Context[zmq.Socket[bytes]],
+    frames_max: int,
+    routes: PeerRoutes,
+    *,
+    is_immediate: bool = True,
+    is_bulk: bool = False,
+) -> zmq.Socket[bytes]:
     socket = context.socket(zmq.PUSH)
     socket.setsockopt(zmq.SNDHWM, frames_max)
     # Without IMMEDIATE, frames for a dead peer would accumulate and be delivered long after they have become stale.
@@ -287,9 +324,6 @@ def peer_lane(
     socket.setsockopt(zmq.HEARTBEAT_TIMEOUT, int(seconds * 1000))
     socket.setsockopt(zmq.LINGER, 0)
     routes.set_timeouts(socket)
-    # Connect to only one URL. A PUSH socket with multiple URLs would distribute frames among them, so they could arrive
-    # out of order.
-    routes.connect(socket, urls)
     return socket
 
 
@@ -425,6 +459,12 @@ class ZmqPeerLinks(ZmqPeerSender):
     def inbox(self) -> zmq.Socket[bytes]:
         """The socket to poll for input."""
         return self._inbox
+
+    def link_state(self, to: NodeID) -> LinkState:
+        for peer in self._peers.values():
+            for monitor in peer.monitors():
+                monitor.read_events()
+        return self._peers[to].state() if to in self._peers else LinkState()
 
     def reconnect_entries(self, to: NodeID) -> None:
         """Reopen the connection that carries log entries to a peer, dropping any frames queued on it."""

@@ -3,8 +3,9 @@
 from __future__ import annotations
 
 from tests.unit.actors.memory_cluster import MemoryCluster
-from zetcd.actors.actor import RAFT
+from zetcd.actors.actor import APPLY, RAFT, WAL
 from zetcd.messages.codec import decoder_of
+from zetcd.messages.kv import PutRequest
 from zetcd.messages.lease import (
     LeaseGrantRequest,
     LeaseKeepAliveRequest,
@@ -55,3 +56,21 @@ def test_keep_alives_are_answered_by_the_leader_wherever_they_are_asked(
         left, renewed = _LEASE_ANSWERS.decode(answer.body)
         assert renewed.ttl == 60
         assert left.ttl == (40 if node is cluster.nodes[0] else 60)
+
+
+def test_no_lease_expires_while_renewals_wait_for_a_restarted_lessor(cluster) -> None:
+    leader = cluster.start()
+    leader.propose(LeaseGrantRequest(3, 77))
+    cluster.advance(0.2)
+    stalled = [(node, node.actors.pop(WAL)) for node in cluster.nodes]
+    leader.propose(PutRequest(b"k"))
+    cluster.settle()
+    leader.kill(APPLY)
+    leader.start(APPLY)
+    cluster.advance(6.0)
+    for node, wal in stalled:
+        node.actors[WAL] = wal
+    cluster.advance(1.0)
+    assert _LEASE_ANSWERS.decode(leader.ask_leader(LeaseKeepAliveRequest(77)).body)[0].ttl == 3
+    cluster.advance(6.0)
+    assert _LEASE_ANSWERS.decode(leader.ask_leader(LeaseTimeToLiveRequest(77)).body)[0].ttl == -1
