@@ -138,6 +138,9 @@ class MemoryPeerLinks(MemoryPeerSender):
     def reconnect_entries(self, to: NodeID) -> None:
         """Do nothing, because these links have no connections."""
 
+    def read_events(self) -> None:
+        """Do nothing, because `link_state` asks the network."""
+
     def link_state(self, to: NodeID) -> LinkState:
         return self._network.states.get((self._node_id, to), LinkState())
 

@@ -192,6 +192,9 @@ class SimulatedLinks(SimulatedSender):
     def reconnect_entries(self, to: NodeID) -> None:
         """Do nothing, because entries have no connection of their own."""
 
+    def read_events(self) -> None:
+        """Do nothing, because `link_state` asks the network."""
+
     def link_state(self, to: NodeID) -> LinkState:
         return self._network.link_state(self._node_id, to)
 

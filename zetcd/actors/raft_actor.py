@@ -317,8 +317,10 @@ class RaftActor(Actor):
         self._send_peer_addresses(self._peers.advance(now))
         if self._core is not None:
             self._advance_core(self._core, now)
-        elif self._liveness.is_repairing and (view := self._health.view_without_log(now)):
-            self.mailbox.send(SUPERVISOR, view)
+        else:
+            self._links.read_events()
+            if self._liveness.is_repairing and (view := self._health.view_without_log(now)):
+                self.mailbox.send(SUPERVISOR, view)
         if self.is_draining and (self._is_transfer_complete(now) or now >= self._stop_at):
             self.stop()
 
@@ -366,6 +368,7 @@ class RaftActor(Actor):
 
     def _check_leader_link(self, core: RawNode) -> None:
         """Tell the core whether the connection to the leader is closed, and the gateways once it has been replaced."""
+        self._links.read_events()
         link = self._links.link_state(core.leader)
         core.report_leader_link(is_closed=link.is_closed)
         if link.url and not link.is_closed and link != self._leader_link:

@@ -41,14 +41,22 @@ def start(r: Raft) -> None:
 
 def is_sync_pending(r: Raft, probe_index: Index) -> bool:
     """Start one write for each announced probe that this follower lacks, and return whether it is still pending."""
-    # A log that release 0.1.0 created has no id, and that release could not read the record after a rollback.
-    if probe_index <= r.log.agreed or not r.log_identity.id:
+    if probe_index <= r.log.agreed or not can_rewrite_log_id(r):
         return False
     if probe_index > r.fitness.announced_index:
         r.fitness.announced_index = probe_index
-        # Unlike an unchanged hard state, a new `LogIdentity` object is always written.
-        r.log_identity = replace(r.log_identity)
+        rewrite_log_id(r)
     return not r.persistence.is_state_durable(r)
+
+
+def can_rewrite_log_id(r: Raft) -> bool:
+    """Return whether the log has an id. Release 0.1.0 created none, and could not read the record after a rollback."""
+    return r.log_identity.id != 0
+
+
+def rewrite_log_id(r: Raft) -> None:
+    """Cause a sync. Unlike an unchanged hard state, a new `LogIdentity` object is always written."""
+    r.log_identity = replace(r.log_identity)
 
 
 def needs_leader_disk(r: Raft, progress: Progress) -> bool:

@@ -15,7 +15,7 @@ from zetcd.runtime.sockets.calls import receive
 
 #: A TCP connection proves nothing, because the TLS tunnel accepts it even if the peer is down.
 _OPENED: Final = int(zmq.EVENT_HANDSHAKE_SUCCEEDED)
-#: A lane has at most two events for each attempt to connect, and the monitor is read on every tick.
+#: A lane has at most two events for each attempt to connect, and the monitor is read at least once a second.
 _EVENTS_MAX: Final = 64
 
 

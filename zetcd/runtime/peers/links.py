@@ -138,8 +138,12 @@ class PeerLinks(PeerSender, Protocol):
         """Return whether a frame can currently be sent to a peer."""
         ...
 
+    def read_events(self) -> None:
+        """Learn which connections have opened or closed. The events accumulate unless this is called regularly."""
+        ...
+
     def link_state(self, to: NodeID) -> LinkState:
-        """Read the pending events of all links, and return the state of one. Call this regularly."""
+        """Return the state of the link to a peer, as of the last call to `read_events`."""
         ...
 
     def url_in_use(self, to: NodeID) -> str:
@@ -460,10 +464,12 @@ class ZmqPeerLinks(ZmqPeerSender):
         """The socket to poll for input."""
         return self._inbox
 
-    def link_state(self, to: NodeID) -> LinkState:
+    def read_events(self) -> None:
         for peer in self._peers.values():
             for monitor in peer.monitors():
                 monitor.read_events()
+
+    def link_state(self, to: NodeID) -> LinkState:
         return self._peers[to].state() if to in self._peers else LinkState()
 
     def reconnect_entries(self, to: NodeID) -> None:

@@ -1,10 +1,12 @@
 """Tests when a follower stops waiting for a leader whose connection has closed."""
 
+from dataclasses import replace
+
 import pytest
 
-from tests.unit.core.raft.nodes import entries, node_of, of_type, persist, start_of
+from tests.unit.core.raft.nodes import absorb, node_of, of_type, persist, start_of
 from zetcd.messages.node import Role
-from zetcd.messages.raft import Append, Heartbeat, PreVote, PreVoteResp, Vote
+from zetcd.messages.raft import Heartbeat, LogIdentity, PreVote, PreVoteResp, Vote
 
 LEADER, TERM = 2, 5
 HEARTBEAT, TIMEOUT = 5, 50
@@ -12,7 +14,7 @@ HEARTBEAT, TIMEOUT = 5, 50
 
 def follower(node_id=1, *, is_closed=True, voters=(1, 2, 3), pre_vote=True):
     node = node_of(
-        start_of(voters=voters),
+        replace(start_of(voters=voters), log_identity=LogIdentity(7)),
         node_id=node_id,
         pre_vote=pre_vote,
         heartbeat_ticks=HEARTBEAT,
@@ -29,11 +31,11 @@ def hear_leader(node):
 
 
 def turns(node, ticks=TIMEOUT - 1):
-    """Let time pass without completing any write, and return the ticks at which the node asked for pre-votes."""
+    """Let time pass, and return the ticks at which the node asked for pre-votes."""
     found = []
     for number in range(1, ticks + 1):
         node.tick()
-        if of_type(node.ready().messages, PreVote):
+        if of_type(persist(node), PreVote):
             found.append(number)
     return found
 
@@ -95,11 +97,17 @@ def test_nobody_hurries_with_an_open_connection_or_without_pre_vote(option):
     assert not grants(node)
 
 
-def test_a_follower_with_a_stalled_disk_does_not_hurry():
+@pytest.mark.parametrize("sync_ticks", [HEARTBEAT + 1, TIMEOUT])
+def test_an_idle_follower_with_a_slow_or_stalled_disk_does_not_hurry(sync_ticks):
     node = follower()
-    node.step(Append(LEADER, 1, TERM, 0, 0, 0, entries(TERM)))
-    assert not turns(node)
-    assert not grants(node)
+    outputs = []
+    for number in range(TIMEOUT - 1):
+        node.tick()
+        outputs.append(node.ready())
+        assert not outputs[-1].messages
+        assert not grants(node)
+        if number >= sync_ticks:
+            absorb(node, outputs[number - sync_ticks])
 
 
 def test_a_follower_that_is_unfit_to_lead_only_grants():

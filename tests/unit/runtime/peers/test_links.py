@@ -297,18 +297,23 @@ def test_a_stranger_is_answered_at_each_valid_url(network: Network) -> None:
     assert bodies(receive(two, 1)) == [b"answer"]
 
 
+def state_of(links, peer):
+    links.read_events()
+    return links.link_state(peer)
+
+
 def test_only_a_connection_that_was_open_counts_as_closed(network: Network) -> None:
     url = free_url()
     one = network.start(1)
     one.set_peers({2: (url,)})
-    assert one.link_state(2) == (url, 0, False)
+    assert state_of(one, 2) == (url, 0, False)
     two = network.start(2, url)
     connect(one, 2, two)
     one.reconnect_entries(2)
     while one.send(2, bytes(4096)):
         pass
-    assert one.link_state(2) == (url, 0, False), "neither a reopened lane nor a full queue counts"
+    assert state_of(one, 2) == (url, 0, False), "neither a reopened lane nor a full queue counts"
     two.close()
-    wait_until(lambda: one.link_state(2) == (url, 1, True), one)
+    wait_until(lambda: state_of(one, 2) == (url, 1, True), one)
     network.start(2, url)
-    wait_until(lambda: one.link_state(2) == (url, 1, False), one)
+    wait_until(lambda: state_of(one, 2) == (url, 1, False), one)
