@@ -15,7 +15,6 @@ from zetcd.config import Config
 from zetcd.core.membership import LeaderView, Rules, check
 from zetcd.core.raft.lone_member import successor_id
 from zetcd.core.raft.raw_node import RawNode
-from zetcd.core.raft.ready import RefusalReason
 from zetcd.core.raft.status import CoreStatus
 from zetcd.errors import InvalidArgument, NoLeader, NotLeader, RequestTooManyRequests, ZetcdError
 from zetcd.messages.codec import DECODE_ERRORS, encode
@@ -126,17 +125,17 @@ class MemberChanges:
             return error
         except DECODE_ERRORS as error:
             return InvalidArgument(f"cannot decode the membership change: {error}")
+        if core.would_lose_quorum(encode(change)):
+            # Gateways retry this error, and a member that has just started can soon vote.
+            return RequestTooManyRequests(
+                "the members that are running and have caught up would not be a majority after this change"
+            )
         is_own_end = change.type is ConfChangeType.REMOVE_NODE and change.node_id == core.node_id
         if is_own_end and self._try_transfer(core, now):
             return NotLeader("the leader must transfer leadership before it can be removed")
         refusal = core.propose([(EntryType.CONF_CHANGE, encode(change))])
         if refusal is None:
             return None
-        if refusal is RefusalReason.TOO_FEW_VOTERS:
-            # Gateways retry this error, and a member that has just started can soon vote.
-            return RequestTooManyRequests(
-                "the members that are running and have caught up would not be a majority after this change"
-            )
         return RequestTooManyRequests(refusal.name.lower().replace("_", " "))
 
     def _leader_view(self, status: CoreStatus, table: MemberTable, now: float) -> LeaderView:

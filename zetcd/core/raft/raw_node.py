@@ -17,6 +17,7 @@ from zetcd.core.raft import (
     history,
     idle,
     log_hold,
+    membership,
     persistence,
     proposal,
     read_only,
@@ -98,6 +99,10 @@ class RawNode:
             to commit.
         """
         return proposal.propose(self._raft, proposals, bound_term)
+
+    def would_lose_quorum(self, change: bytes) -> bool:
+        """Return whether this leader would reject an encoded membership change because too few members can vote."""
+        return membership.refusal(self._raft, (change,)) is RefusalReason.TOO_FEW_VOTERS
 
     def step_forwarded(self, message: ForwardProposal) -> RefusalReason | None:
         """Handle forwarded proposals like `step`, but return any rejection reason so that the caller can retry."""

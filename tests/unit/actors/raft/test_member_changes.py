@@ -247,3 +247,15 @@ def test_a_member_that_was_away_when_it_was_removed_is_told_so(cluster: MemoryCl
     assert exit_codes(away) == {ExitCode.REMOVED}
     assert away.id in ids_of(away)
     assert leader.put(b"k").header.revision == 2
+
+
+def test_a_leader_whose_removal_is_refused_gives_the_reason_and_keeps_leading(tmp_path) -> None:
+    cluster = MemoryCluster(tmp_path, "abcde", "strict-reconfig-check = false")
+    leader = started(cluster)
+    for each in cluster.others(leader)[:2]:
+        each.kill()
+    cluster.advance(1.5)
+    remove(leader, leader)
+    assert "majority" in leader.gateway.of(ChangeMemberRefused)[-1].detail
+    assert leader.is_leader
+    cluster.close()
