@@ -6,16 +6,19 @@ import shutil
 import subprocess
 import sys
 from collections.abc import Iterator
-from contextlib import closing
+from contextlib import closing, suppress
 from pathlib import Path
 
+import msgspec
 import pytest
 
 from tests.integration.checkpointing import (
     events,
     frequent,
+    open_wal,
     put_many,
     settled_content,
+    wait_checkpoints,
     write_until_checkpoints,
 )
 from tests.integration.cluster import Cluster, Node, client_of, wait_until
@@ -24,9 +27,13 @@ from tests.integration.tampering import change_entry, change_value, discard_stor
 from zetcd.client import Client
 from zetcd.core.apply.running_digest import RunningDigest, load_digest
 from zetcd.core.mvcc.state import load_state
-from zetcd.errors import Corrupt
+from zetcd.core.repair.policy import DamageReport, Ledger, Repair
+from zetcd.errors import Corrupt, ZetcdError
 from zetcd.messages.cluster import AlarmMember, AlarmType
+from zetcd.messages.damage import DamageFound, Part
+from zetcd.runtime.files.durable import OSFileSystem
 from zetcd.runtime.lmdb.backend import LmdbBackend
+from zetcd.supervision.repair_files import RepairFiles
 
 pytestmark = pytest.mark.integration
 
@@ -183,15 +190,115 @@ def test_a_leader_that_differs_is_unfit_to_lead_and_refills_without_its_checkpoi
         assert list(odd.data_dir.glob("damaged/store-*/*.checkpoint"))
 
 
-def test_a_member_that_differs_after_a_replay_raises_the_alarm_and_keeps_its_log(
+def start_with_a_wrong_entry(odd: Node) -> None:
+    change_entry(odd, b"value49")
+    discard_store(odd)
+    odd.start()
+
+
+def has_wrong_entry(node: Node) -> bool:
+    return any(b"value4!" in each.read_bytes() for each in Path(node.config.wal_dir).glob("*.wal"))
+
+
+def wait_refilled(odd: Node) -> None:
+    wait_until(lambda: events(odd, "snapshot fetched"), "it fetches a snapshot")
+    files = RepairFiles(odd.config, OSFileSystem())
+    wait_until(lambda: not files.read_ledger().suspect_index(), "it trusts its log again")
+    assert not has_wrong_entry(odd)
+
+
+def test_a_wrong_entry_is_replaced_by_a_snapshot_while_writes_continue(cluster: Cluster) -> None:
+    wait_passed(cluster)
+    leader, odd = cluster.leader(), cluster.followers()[0]
+    assert odd.stop() == 0
+    with closing(open_wal(odd)) as log:
+        identity = log.log_identity
+    start_with_a_wrong_entry(odd)
+    wait_until(
+        lambda: put_many(leader.endpoint, 1) or events(odd, "snapshot fetched"), "it is refilled"
+    )
+    wait_refilled(odd)
+    assert odd.stop() == 0
+    with closing(open_wal(odd)) as log:
+        assert log.log_identity == identity
+    discard_store(odd)
+    odd.start_serving()
+    assert settled_content(odd) == settled_content(leader)
+    assert alarms(leader) == ()
+
+
+WAITING = "waiting for a snapshot that a majority has confirmed"
+
+
+def make_the_leader_wait(cluster: Cluster) -> None:
+    """Let the first member find twice that it differs. Its successors compare nothing, so no snapshot is confirmed."""
+    odd, other, _ = cluster.nodes
+    cluster.move_leader(other)
+    with Client(odd.endpoint, timeout=10.0) as client:
+        client.put(b"key", b"value49")
+    wait_until(lambda: has_digest(odd), "the digest has begun")
+    assert odd.stop() == 0
+    start_with_a_wrong_entry(odd)
+
+    def is_waiting() -> bool:
+        for each in cluster.nodes[1:]:
+            if each.actor("raft-0").facts.get("role") == "leader":
+                with suppress(ZetcdError):
+                    hand_over(each, odd)
+        return bool(events(odd, WAITING))
+
+    wait_until(is_waiting, "a replay has not helped")
+    wait_until(lambda: cluster.leader() is not odd, "it has handed over")
+
+
+def test_a_leader_with_a_wrong_entry_waits_for_a_confirmed_snapshot_across_a_crash(
+    tmp_path: Path,
+) -> None:
+    with compared_by_the_first(tmp_path) as cluster:
+        odd, other, third = cluster.nodes
+        make_the_leader_wait(cluster)
+        odd.kill()
+        odd.start()
+        assert third.stop() == 0
+        wait_until(lambda: other.actor("raft-0").facts.get("role") == "leader", "it still votes")
+        wait_checkpoints(other)
+        put_many(other.endpoint, 5)
+        assert odd.actor("raft-0").facts["wants_snapshot"] == "true"
+        assert has_wrong_entry(odd)
+        assert not events(odd, "snapshot fetched")
+        settings = third.config_path.read_text()
+        third.config_path.write_text(settings.replace('check-time = "0s"', 'check-time = "1s"'))
+        third.start_serving()
+        cluster.move_leader(third)
+        wait_refilled(odd)
+        assert settled_content(odd) == settled_content(other)
+        assert alarms(other) == ()
+
+
+def test_the_only_voter_replays_a_suspect_log(tmp_path: Path) -> None:
+    with Cluster(tmp_path, size=1) as cluster:
+        (node,) = cluster.nodes
+        put_many(node.endpoint, 5)
+        before = settled_content(node)
+        assert node.stop() == 0
+        discard_store(node)
+        found = DamageReport(DamageFound(Part.STORE, "it differs", suspect_from=2))
+        ledger = Ledger([Repair(Part.STORE, 0, counts=True, found=found)] * 2)
+        RepairFiles(node.config, OSFileSystem()).write_ledger(msgspec.json.encode(ledger))
+        node.start_serving()
+        assert settled_content(node) == before
+        assert events(node, WAITING)
+
+
+def test_a_member_that_differs_after_all_repairs_raises_the_alarm_and_keeps_its_log(
     cluster: Cluster,
 ) -> None:
     wait_passed(cluster)
     leader, odd = cluster.leader(), cluster.followers()[0]
     assert odd.stop() == 0
-    change_entry(odd, b"value49")
-    discard_store(odd)
-    odd.start()
+    # A member that cannot record its repairs only ever replays its log.
+    (odd.data_dir / "damaged" / "repairs.json").mkdir(parents=True)
+    start_with_a_wrong_entry(odd)
     alarm = AlarmMember(odd.config.member_id(), AlarmType.CORRUPT)
     wait_until(lambda: alarms(leader) == (alarm,), "the alarm names it")
     assert_refuses_writes(leader)

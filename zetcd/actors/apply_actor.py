@@ -313,6 +313,7 @@ class ApplyActor(Actor):
                     self._applier.conf_state,
                     self.damaged_files.missing_index,
                     self.damaged_files.had_read_error,
+                    suspect_index=self.damaged_files.suspect_index,
                 ),
             )
             self._reported_index = state.consistent_index

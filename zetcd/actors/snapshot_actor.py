@@ -17,6 +17,7 @@ from zetcd.actors.actor import APPLY, RAFT, SUPERVISOR, WAL, Actor, gateway_addr
 from zetcd.actors.parts import Part, Parts, ignore
 from zetcd.actors.repair.divergence_check import DivergenceCheck
 from zetcd.actors.repair.scrubber import Scrubber
+from zetcd.actors.repair.suspect_log import SuspectLog
 from zetcd.actors.run import ActorContext
 from zetcd.actors.snapshot import parts
 from zetcd.actors.snapshot.checkpointer import PAUSES, Checkpointer, CheckpointPauses
@@ -156,6 +157,7 @@ class SnapshotActor(Actor):
         self._scrubber = Scrubber(
             config, files, clock=clock, report=self._on_scrub_damage, is_on=is_scrubbing
         )
+        self._suspect_log = SuspectLog(config, files.filesystem, partial(self.mailbox.send, WAL))
         self._check = self._comparison(setting, rng, files)
         self._space = SpaceMonitor(config, incarnation, clock=clock, send_to_raft=to_raft)
         self.parts = self._list_parts(
@@ -180,6 +182,7 @@ class SnapshotActor(Actor):
             send_to_raft=partial(self.mailbox.send, RAFT),
             send_to_apply=partial(self.mailbox.send, APPLY),
             report_damage=self.report_damage,
+            on_result=self._suspect_log.record_result,
         )
 
     def _list_parts(
@@ -192,6 +195,7 @@ class SnapshotActor(Actor):
     ) -> Parts:
         return Parts(
             parts.comparison_part(self._check, store),
+            self._suspect_log.as_part(),
             parts.compaction_part(setting, store),
             parts.quota_part(self._space, store),
             parts.checkpoint_part(self._checkpointer, store),

@@ -38,3 +38,7 @@ class DigestResult(Message, frozen=True, tag=168):
     is_complete: bool = False
     #: Whether the comparison passed, meaning that the digest covers the whole store and is the same on all members.
     is_passed: bool = False
+
+    def confirms(self, member_id: NodeID, index: Index) -> bool:
+        """Return whether a majority vouches for everything that a member has applied up to ``index``."""
+        return self.is_complete and member_id in self.agreeing and index <= self.index

@@ -142,3 +142,5 @@ class ApplyState(Message, frozen=True, tag=157):
     #: Whether a disk error occurred while reading a checkpoint. If so, the required checkpoint may still be found on a
     #: retry.
     had_read_error: bool = False
+    #: The first log entry that may be wrong, or 0 if there is none. A store that lacks it needs a snapshot.
+    suspect_index: Index = 0

@@ -55,11 +55,12 @@ from zetcd.runtime.files.durable import OSFileSystem
 from zetcd.runtime.files.history_file import HISTORY_NAME
 from zetcd.runtime.files.log_options import LogOptions
 from zetcd.runtime.files.log_storage import open_log
+from zetcd.runtime.files.repair_ledger import LEDGER_NAME
 from zetcd.runtime.files.runtime_directory import DataDirectory
 from zetcd.runtime.lmdb import trust as lmdb_trust
 from zetcd.runtime.lmdb.backend import LmdbBackend
 from zetcd.runtime.lmdb.checkpoint import LmdbSource
-from zetcd.supervision.repair_files import LEDGER_NAME, OTHER_VOTERS_NAME
+from zetcd.supervision.repair_files import OTHER_VOTERS_NAME
 
 #: An LMDB map size large enough to hold a copy of any store.
 _MAP_BYTES: Final = 1 << 40

@@ -12,8 +12,6 @@ from functools import cache
 from pathlib import Path
 from typing import Final
 
-import msgspec
-
 from zetcd.actors.apply.store_failures import distrust_store
 from zetcd.common.scalars import Index
 from zetcd.config import Config
@@ -25,6 +23,7 @@ from zetcd.runtime.files.checkpoints import CheckpointFiles
 from zetcd.runtime.files.damaged_files import DAMAGED_NAME, set_aside, set_log_aside
 from zetcd.runtime.files.durable import FileSystem
 from zetcd.runtime.files.log_scan import BatchFound, Gap, LogScan
+from zetcd.runtime.files.repair_ledger import LEDGER_NAME, read_ledger
 from zetcd.runtime.lmdb.file_names import TABLES_NAME
 from zetcd.runtime.lmdb.places import StoreDirectories, active_dir_of
 from zetcd.telemetry import log as telemetry
@@ -32,7 +31,6 @@ from zetcd.telemetry import log as telemetry
 #: A file in the WAL directory that records the number of other voters, for use when the log and store are unreadable.
 #: It does not exist if there are no other voters, and is empty if it was written by version 0.4.0.
 OTHER_VOTERS_NAME: Final = "other-voters"
-LEDGER_NAME: Final = "repairs.json"
 _BYTES_MAX: Final = 1 << 20
 
 
@@ -51,10 +49,7 @@ class RepairFiles:
 
     def read_ledger(self) -> Ledger:
         """Return the repair ledger, or an empty ledger if its file is missing or damaged."""
-        try:
-            return msgspec.json.decode(self._read(self.ledger_path) or b"", type=Ledger)
-        except (msgspec.DecodeError, UnicodeDecodeError):
-            return Ledger()
+        return read_ledger(self._files, self._config.data_dir)
 
     def write_ledger(self, content: bytes) -> bool:
         """Save the ledger and return whether the file had to be created."""

@@ -33,6 +33,7 @@ from zetcd.runtime.files.checkpoint_tables import StoreFactory
 from zetcd.runtime.files.checkpoints import CheckpointFiles
 from zetcd.runtime.files.durable import FileSystem, OSFileSystem, ReadFailed
 from zetcd.runtime.files.history_file import read_history
+from zetcd.runtime.files.repair_ledger import read_ledger
 from zetcd.runtime.lmdb import trust as lmdb_trust
 from zetcd.runtime.lmdb.backend import LmdbBackend
 from zetcd.runtime.lmdb.checkpoint import store_factory
@@ -61,6 +62,8 @@ class DamagedFiles:
     missing_index: Index = 0
     #: Whether a checkpoint was skipped because of a read error. The scrubber checks whether the error persists.
     had_read_error: bool = False
+    #: The index to report to the raft actor as `ApplyState.suspect_index`.
+    suspect_index: Index = 0
 
 
 def open_store(
@@ -117,6 +120,7 @@ def open_tables_of(
 ) -> _Tables:
     """Rebuild the store file if it cannot be trusted, then open it with ``open_tables``."""
     found = damaged_files or DamagedFiles()
+    found.suspect_index = read_ledger(files, config.data_dir).suspect_index()
     directory = active_dir_of(config)
     restored: list[CheckpointName] = []
 

@@ -5,6 +5,7 @@ from __future__ import annotations
 from typing import Final
 
 import msgspec
+import structlog
 
 from zetcd.actors.actor import APPLY, SNAPSHOT
 from zetcd.actors.parts import NEVER, Part, plain, timed
@@ -13,6 +14,8 @@ from zetcd.config import Config
 from zetcd.core.raft.raw_node import RawNode
 from zetcd.errors import NothingToRestore
 from zetcd.messages.damage import CheckpointNeeded
+from zetcd.messages.digest import DigestQuery, DigestResult
+from zetcd.messages.node import HashProgress, HashReply
 from zetcd.messages.raft import InstallSnapshot
 from zetcd.messages.snapshot import SnapshotFetch, SnapshotFetched, SnapshotServer
 from zetcd.messages.storage import ApplyState
@@ -36,6 +39,8 @@ class Snapshots:
         self._failed_read_state: ApplyState | None = None
         #: The time at which the apply actor should retry the checkpoint that it failed to read.
         self._read_retry_at = 0.0
+        #: The state of the running apply actor, if its store is waiting for a replacement of suspect entries.
+        self._suspect_state: ApplyState | None = None
 
     def as_part(self) -> Part:
         return Part(
@@ -55,10 +60,34 @@ class Snapshots:
             self._urls = ()
         elif neighbour == APPLY:
             self._read_retry_at = NEVER
+            self._suspect_state = None
 
     def _on_apply_state(self, state: ApplyState, now: float) -> None:
         self._failed_read_state = state if state.had_read_error else None
         self._read_retry_at = now + _READ_RETRY_SECONDS
+        self._suspect_state = state if state.applied_index < state.suspect_index else None
+        if self._suspect_state is not None:
+            structlog.get_logger().warning(
+                "waiting for a snapshot that a majority has confirmed", index=state.suspect_index
+            )
+
+    def route_comparison(self, message: DigestQuery | DigestResult) -> None:
+        """Pass on a message of the leader's comparison, whose result may confirm the leader's snapshot."""
+        if isinstance(message, DigestResult):
+            self._mailbox.send(SNAPSHOT, message)
+            if self._core is not None:
+                self._core.record_comparison(message)
+        elif self._suspect_state is None:
+            self._mailbox.send(APPLY, message)
+        else:
+            # The apply actor would answer that it is behind, and so delay the very result that it is waiting for.
+            reply = HashReply(
+                sender=message.to,
+                to=message.sender,
+                round_id=message.round_id,
+                progress=HashProgress.COMPACTED,
+            )
+            self._mailbox.send(SNAPSHOT, reply)
 
     def with_source(self, offer: InstallSnapshot) -> InstallSnapshot:
         """Add this member's snapshot URLs to an outgoing offer."""
@@ -71,7 +100,7 @@ class Snapshots:
         """Handle a snapshot offer. If the snapshot is needed, fetch it before passing the offer to the core."""
         if not core.admits(offer):
             return
-        if core.needs_snapshot(offer.snapshot):
+        if core.needs_snapshot(offer.snapshot, offer.sender):
             self._mailbox.send(SNAPSHOT, SnapshotFetch(self._peers.with_addresses(offer)))
         else:
             core.step(offer)
@@ -94,7 +123,14 @@ class Snapshots:
         """
         if index := core.checkpoint_due():
             self._mailbox.send(SNAPSHOT, CheckpointNeeded(index))
-        if self._failed_read_state is not None:
+        if self._suspect_state is not None and core.has_no_snapshot_source:
+            structlog.get_logger().warning(
+                "replaying a suspect log, because no other voter is left"
+            )
+            state = msgspec.structs.replace(self._suspect_state, suspect_index=0)
+            self._on_apply_state(state, now)
+            core.resume_apply(state)
+        elif self._failed_read_state is not None:
             if core.wants_snapshot and not has_source and now >= self._read_retry_at:
                 core.resume_apply(msgspec.structs.replace(self._failed_read_state, missing_index=0))
         elif core.has_no_snapshot_source:

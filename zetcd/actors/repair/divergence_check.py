@@ -83,6 +83,7 @@ class DivergenceCheck:
         send_to_raft: Callable[[Message], bool],
         send_to_apply: Callable[[Message], bool],
         report_damage: Callable[[DamageFound], None],
+        on_result: Callable[[DigestResult], None] = lambda _: None,
     ) -> None:
         self._node_id = config.member_id()
         self._origin = Origin(self._node_id, ActorRole.SNAPSHOT, 0, incarnation, config.start_id)
@@ -92,6 +93,7 @@ class DivergenceCheck:
         self._send = send_to_raft
         self._send_to_apply = send_to_apply
         self._report_damage = report_damage
+        self._on_result = on_result
         self._comparisons = Comparisons()
         self._is_on = config.corrupt_check_time > 0
         #: The time at which the leader will next check how much of the digest has been built.
@@ -151,6 +153,7 @@ class DivergenceCheck:
     def result(self, result: DigestResult) -> None:
         """Record the leader's comparison result, and report damage if this member's store differs."""
         self._comparisons.record(result)
+        self._on_result(result)
         if result.is_passed:
             self.passed_time = int(time.time())
         if result.is_complete and self._node_id in result.agreeing:
@@ -158,6 +161,8 @@ class DivergenceCheck:
         suspect_from = dict(result.differing).get(self._node_id)
         if suspect_from is not None:
             suspect_from = max(suspect_from, self._comparisons.suspect_from(self._node_id))
+            # In an idle cluster, an earlier store of this member may have agreed at the very same index.
+            suspect_from = min(suspect_from, result.index)
             reason = f"its digest at index {result.index} does not match the digest reported by the majority of members"
             self._report_damage(DamageFound(Part.STORE, reason, suspect_from=suspect_from))
 

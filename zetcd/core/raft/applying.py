@@ -14,6 +14,7 @@ if TYPE_CHECKING:
 
     from zetcd.common.scalars import Index
     from zetcd.core.raft.raft import Raft
+    from zetcd.messages.digest import DigestResult
     from zetcd.messages.raft import LogEntry, SnapshotMetadata
     from zetcd.messages.storage import ApplyState, LogReadResp
 
@@ -24,7 +25,16 @@ class ApplyTracker:
     Invariant: ``sizes`` is sorted by index, and ``bytes_total`` is the sum of its byte counts.
     """
 
-    __slots__ = ("bytes_total", "read", "read_low", "sizes", "snapshot_to_load", "wanted_snapshot")
+    __slots__ = (
+        "bytes_total",
+        "comparison",
+        "is_log_suspect",
+        "read",
+        "read_low",
+        "sizes",
+        "snapshot_to_load",
+        "wanted_snapshot",
+    )
 
     def __init__(self) -> None:
         #: The last index and size in bytes of each batch that has not been reported as applied yet.
@@ -38,6 +48,10 @@ class ApplyTracker:
         self.snapshot_to_load: SnapshotMetadata | None = None
         #: If nonzero, no entries are applied until a snapshot at or after this index arrives (see `refill`).
         self.wanted_snapshot: Index = 0
+        #: Whether that snapshot replaces entries that may be wrong, in which case a majority must have confirmed it.
+        self.is_log_suspect = False
+        #: The result of the latest comparison that another member has led.
+        self.comparison: DigestResult | None = None
 
     def forget_batches(self) -> None:
         """Discard the outstanding batches, because the apply process that received them has exited."""
@@ -162,3 +176,4 @@ def resume(r: Raft, state: ApplyState) -> None:
         r.conf_index = state.applied_index
         r.open_changes = [index for index in r.open_changes if index > r.conf_index]
         membership.switch_to(r, state.conf_state)
+    refill.skip_suspect_entries(r, state.suspect_index)

@@ -172,7 +172,7 @@ def handle_install_snapshot(r: Raft, m: InstallSnapshot) -> None:
     elif m.snapshot.index > log.committed:
         # The log already has these entries, so only the commit index advances.
         log.commit_to(m.snapshot.index)
-    if refill.is_wanted(r, m.snapshot):
+    if refill.is_wanted(r, m.snapshot, m.sender):
         refill.load(r, m.snapshot)
     if not r.log_identity.is_recovering:
         persistence.send_accepted(r, AppendResp(r.node_id, m.sender, r.term, log.committed))

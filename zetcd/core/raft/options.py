@@ -157,6 +157,8 @@ class RaftStart:
     conf_state: ConfState = field(default_factory=ConfState)
     #: See `ApplyState.missing_index`.
     missing_index: Index = 0
+    #: See `ApplyState.suspect_index`.
+    suspect_index: Index = 0
     #: The log id, and whether the log counts toward quorums.
     log_identity: LogIdentity = field(default_factory=LogIdentity)
     #: The cluster history that the log belongs to.
@@ -177,6 +179,7 @@ class RaftStart:
             applied_term=apply.applied_term,
             conf_state=apply.conf_state,
             missing_index=apply.missing_index,
+            suspect_index=apply.suspect_index,
             log_identity=wal.log_identity,
             history=wal.history,
         )

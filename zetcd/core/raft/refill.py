@@ -11,6 +11,9 @@ entries and track membership changes. However, it sends nothing to the apply act
 
 The leader does not change the member's `Progress`, so log replication continues during the transfer. Leaders running
 version 0.3.0 do not offer snapshots for this purpose.
+
+A member whose log may hold a wrong entry uses the same exchange (`zetcd.actors.repair.suspect_log`), but ignores offers
+until a comparison has confirmed the sender's store at or after the snapshot's index.
 """
 
 from __future__ import annotations
@@ -21,7 +24,7 @@ from zetcd.core.raft import membership, old_logs
 from zetcd.messages.raft import InstallSnapshot
 
 if TYPE_CHECKING:
-    from zetcd.common.scalars import Index
+    from zetcd.common.scalars import Index, NodeID
     from zetcd.core.raft.raft import Raft
     from zetcd.messages.raft import SnapshotMetadata
 
@@ -39,8 +42,24 @@ def load_or_request(r: Raft, snapshot: SnapshotMetadata, missing_index: Index) -
     r.log.applying = snapshot.index
 
 
-def is_wanted(r: Raft, snapshot: SnapshotMetadata) -> bool:
-    """Return whether the apply actor is waiting for a snapshot and ``snapshot`` is recent enough."""
+def skip_suspect_entries(r: Raft, suspect_index: Index) -> None:
+    """Request a snapshot if the store would otherwise be built from entries that may be wrong.
+
+    The member's own checkpoints from ``suspect_index`` on have been moved aside, so a store that has reached this index
+    came from a snapshot.
+    """
+    tracker = r.applying
+    tracker.is_log_suspect = r.log.applied < suspect_index
+    if tracker.is_log_suspect:
+        tracker.wanted_snapshot = max(tracker.wanted_snapshot, suspect_index, r.log.committed)
+
+
+def is_wanted(r: Raft, snapshot: SnapshotMetadata, sender: NodeID = 0) -> bool:
+    """Return whether the apply actor is waiting for a snapshot and can use the one that ``sender`` offers."""
+    comparison = r.applying.comparison
+    is_confirmed = comparison is not None and comparison.confirms(sender, snapshot.index)
+    if r.applying.is_log_suspect and not is_confirmed:
+        return False
     return 0 < r.applying.wanted_snapshot <= snapshot.index
 
 

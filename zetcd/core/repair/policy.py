@@ -92,6 +92,22 @@ class Ledger(msgspec.Struct):
     #: up.
     gave_up: str = ""
 
+    def suspect_index(self) -> Index:
+        """Return the first log entry that may be wrong, or 0 if the log is trusted.
+
+        The log is suspect from the second divergence within a day until its next repair has finished.
+        """
+        index = 0
+        diverged_at = float("-inf")
+        for each in self.repairs:
+            if each.part is Part.LOG and each.is_done:
+                index = 0
+            elif each.found is not None and each.found.damage.suspect_from is not None:
+                if index or each.began < diverged_at + WINDOW_SECONDS:
+                    index = max(1, each.found.damage.suspect_from)
+                diverged_at = each.began
+        return index
+
 
 class ObservedState(NamedTuple):
     """The latest state reported by the running actors. Fields keep their defaults until a report arrives."""

@@ -58,6 +58,7 @@ class CheckedMember:
         self.rebuild([])
         self.sent: list[Message] = []
         self.damage: list[DamageFound] = []
+        self.results: list[DigestResult] = []
         self.is_away = False
         self.files = CheckpointFiles(MemoryFileSystem(), "/snap", config.cluster_id())
         self.files.prepare()
@@ -70,6 +71,7 @@ class CheckedMember:
             send_to_raft=self._send,
             send_to_apply=self._send,
             report_damage=self.damage.append,
+            on_result=self.results.append,
         )
 
     def rebuild(self, log: list[LogEntry]) -> None:

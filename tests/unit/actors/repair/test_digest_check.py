@@ -16,6 +16,7 @@ from zetcd.core.mvcc.revision import record_key_of
 from zetcd.core.repair.divergence.decision import REPAIRS_MAX
 from zetcd.messages.cluster import AlarmAction, AlarmRequest, AlarmType, ClusterVersionRequest
 from zetcd.messages.damage import Part
+from zetcd.messages.digest import DigestResult
 from zetcd.messages.kv import CompactionRequest, PutRequest
 from zetcd.runtime.files.copy_marks import is_copy, mark_copy
 
@@ -236,3 +237,18 @@ def test_a_leader_that_remembers_no_repair_leaves_a_named_member_alone(
     cluster.run(2)
     assert cluster.members[0].facts()["checks_different"] != "0"
     assert member.damage == []
+
+
+def test_a_leader_learns_of_its_own_result(cluster: CheckedCluster) -> None:
+    leader = cluster.members[0]
+    cluster.lead(0)
+    cluster.run(1)
+    assert leader.results[-1].confirms(leader.id, cluster.index)
+
+
+def test_a_difference_at_an_index_that_once_agreed_makes_that_index_suspect(
+    cluster: CheckedCluster,
+) -> None:
+    member = cluster.members[2]
+    member.check.result(DigestResult(1, member.id, 9, differing=((member.id, 10),)))
+    assert [each.suspect_from for each in member.damage] == [9]

@@ -177,3 +177,29 @@ def test_peers_replace_a_suspected_store_only_after_a_second_failure(hung, can_b
             policy.record_moved(move)
             sources.append(move.has_peer_source)
     assert sources == ([can_be_spared] if hung else [False, can_be_spared])
+
+
+def diverged(index: int) -> DamageReport:
+    return DamageReport(DamageFound(Part.STORE, "it differs", suspect_from=index))
+
+
+@pytest.mark.parametrize(
+    ("first", "second", "seconds", "index"),
+    [
+        (diverged(5), diverged(5), 15, 5),
+        (diverged(0), diverged(0), 15, 1),
+        (diverged(5), diverged(8), WINDOW_SECONDS, 0),
+        (STORE, diverged(5), 15, 0),
+        (diverged(5), STORE, 15, 0),
+    ],
+)
+def test_a_second_divergence_makes_the_log_suspect_until_it_is_repaired(
+    policy, first, second, seconds, index
+):
+    repair(policy, first, 0)
+    assert policy.ledger.suspect_index() == 0
+    repair(policy, second, seconds)
+    policy.record_damage(LOG, seconds)
+    assert policy.ledger.suspect_index() == index
+    policy.observe(WELL, seconds)
+    assert policy.ledger.suspect_index() == 0

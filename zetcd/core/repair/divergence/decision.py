@@ -9,10 +9,10 @@ from zetcd.common.scalars import Index, NodeID
 from zetcd.core.repair.divergence.round import UNKNOWN_MEMBER, RoundResult
 from zetcd.messages.digest import DigestResult
 
-#: Number of times a member with a mismatched digest is told to repair itself before a CORRUPT alarm is raised. One
-#: attempt is not enough, because the message could be lost, or could arrive while the member is already rebuilding from
-#: a checkpoint that has the same corruption.
-REPAIRS_MAX: Final = 2
+#: Number of times a member with a mismatched digest is told to repair itself before a CORRUPT alarm is raised. The
+#: member first replays its own log, and then fetches a snapshot. One attempt is spare, because a message could be lost,
+#: or could arrive while the member is already rebuilding from a checkpoint that has the same corruption.
+REPAIRS_MAX: Final = 3
 
 
 class Decision(NamedTuple):
