@@ -637,10 +637,10 @@ class RaftActor(Actor):
             self._send_peer_addresses(self._peers.record_introduction(message))
         elif isinstance(message, PeerRejected):
             self._on_rejected(message)
-        elif isinstance(message, HashQuery | HashReply | DigestResult):
+        elif isinstance(message, HashQuery | HashReply):
             self.mailbox.send(SNAPSHOT, message)
-        elif isinstance(message, DigestQuery):
-            self.mailbox.send(APPLY, message)
+        elif isinstance(message, DigestQuery | DigestResult):
+            self._snapshots.route_comparison(message)
 
     def _on_comparison(self, message: HashQuery | HashReply | DigestQuery | DigestResult) -> None:
         """Forward a store comparison message to another member. The sender retries lost queries."""

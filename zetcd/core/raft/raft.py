@@ -189,6 +189,7 @@ class Raft:
 
         self.applying = ApplyTracker()
         self._load_snapshot_if_needed(start)
+        refill.skip_suspect_entries(self, start.suspect_index)
         self.read_only = ReadOnly(options.read_round_seed)
         self.fitness = Fitness()
         #: Whether local clients need to be notified of every commit. Each heartbeat response carries this flag.

@@ -35,6 +35,7 @@ if TYPE_CHECKING:
     from zetcd.common.scalars import Index, NodeID, Term
     from zetcd.core.raft.options import RaftOptions, RaftStart, RandomSource, Trace
     from zetcd.core.raft.progress import Progress
+    from zetcd.messages.digest import DigestResult
     from zetcd.messages.node import Role
     from zetcd.messages.raft import (
         EntryType,
@@ -195,10 +196,14 @@ class RawNode:
             divergence.check_offer(r, offer)
         return is_admitted and self.history.divergence is None
 
-    def needs_snapshot(self, snapshot: SnapshotMetadata) -> bool:
+    def needs_snapshot(self, snapshot: SnapshotMetadata, sender: NodeID = 0) -> bool:
         """Return whether ``snapshot`` must be fetched before its `InstallSnapshot` is passed to `step`."""
         r = self._raft
-        return follower.needs_snapshot(r, snapshot) or refill.is_wanted(r, snapshot)
+        return follower.needs_snapshot(r, snapshot) or refill.is_wanted(r, snapshot, sender)
+
+    def record_comparison(self, result: DigestResult) -> None:
+        """Record whose stores a majority has confirmed (see `refill`)."""
+        self._raft.applying.comparison = result
 
     @property
     def wants_snapshot(self) -> bool:
