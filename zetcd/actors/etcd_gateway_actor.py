@@ -89,6 +89,7 @@ class EtcdGatewayActor(GatewayActor[EtcdGateway]):
         self._is_iteration_due = False
         self._accept_pacer = AcceptPacer(self._suspend)
         self._is_suspended = False
+        self._has_failed = False
         #: The proxy for ``standby.pass-to``. It exists only while this member is accepting clients but not yet serving
         #: them locally.
         self._pass_through: PassThrough | None = None
@@ -221,7 +222,16 @@ class EtcdGatewayActor(GatewayActor[EtcdGateway]):
     def _listening_ended(self, task: asyncio.Task[None]) -> None:
         """Treat a failure in the listener task like any other unexpected error."""
         failure = None if task.cancelled() else task.exception()
-        if failure is not None and not self._ended.done():
+        if failure is not None:
+            self._fail(failure)
+
+    def _fail(self, failure: BaseException) -> None:
+        """End the actor, and take no further step in the callbacks that the event loop still runs.
+
+        A failed step may have dropped a write's result, and a later step would then propose that write again.
+        """
+        self._has_failed = True
+        if not self._ended.done():
             self._ended.set_exception(failure)
 
     def admit_clients(self) -> None:
@@ -275,7 +285,7 @@ class EtcdGatewayActor(GatewayActor[EtcdGateway]):
             self._loop.call_later(_DISCONNECT_SECONDS, connection.abort)
 
     def _on_loop_failure(self, loop: asyncio.AbstractEventLoop, context: dict[str, Any]) -> None:
-        """Exit the process after an unexpected error, unless the error affects only one connection."""
+        """Exit the process after an error outside a step, unless it affects only one connection or an accept."""
         failure = context.get("exception")
         if isinstance(failure, OSError) or self._ended.done():
             return
@@ -284,10 +294,18 @@ class EtcdGatewayActor(GatewayActor[EtcdGateway]):
             socket.abort()
             self._core.service.defects.contain("a connection", failure)
             return
-        self._ended.set_exception(failure or InvariantViolation(str(context.get("message"))))
+        self._fail(failure or InvariantViolation(str(context.get("message"))))
 
     def handle_calls(self, events: Sequence[HttpEvent]) -> None:
         """Pass client calls to the core, and process its output."""
+        if self._has_failed:
+            return
+        try:
+            self._step_calls(events)
+        except Exception as error:  # noqa: BLE001 - raised again by `_serve`
+            self._fail(error)
+
+    def _step_calls(self, events: Sequence[HttpEvent]) -> None:
         now, core = self.clock.now(), self._core
         core.step_calls(events, now)
         if self._is_suspended:
@@ -306,9 +324,13 @@ class EtcdGatewayActor(GatewayActor[EtcdGateway]):
 
     def run_iteration(self) -> None:
         """Run one iteration of the actor's loop, and schedule the next."""
-        if not self._is_suspended:
+        if self._is_suspended or self._has_failed:
+            return
+        try:
             self.run_once()
             self._end_iteration()
+        except Exception as error:  # noqa: BLE001 - raised again by `_serve`
+            self._fail(error)
 
     def _on_accept(self) -> None:
         self._accept_pacer.accepted(is_busy=self._is_iteration_due or self._core.http.has_jobs)
