@@ -5,6 +5,7 @@ Run `make test-compiled` to include the extension.
 
 from __future__ import annotations
 
+import errno
 import os
 import resource
 import select
@@ -257,3 +258,37 @@ def test_wrong_calls_raise(node):
     node.close(sender)
     with pytest.raises(ValueError, match="the pipes are closed"):
         sender.receive(1)
+
+
+def test_a_message_that_does_not_fit_into_memory_is_not_skipped(node, receiving):
+    program = f"""
+import psutil, resource, zmq
+from zetcd.runtime.sockets.pipes import open_pipes
+pipes = open_pipes({node.inbox!r}, 10, zmq.Context())
+while not pipes.receive(1):
+    zmq.zmq_poll([(pipes.inbox, zmq.POLLIN)], 10)
+resource.setrlimit(resource.RLIMIT_DATA, (psutil.Process().memory_info().data + (16 << 20),) * 2)
+print(flush=True)
+try:
+    while b"later" not in pipes.receive(1):
+        zmq.zmq_poll([(pipes.inbox, zmq.POLLIN)], 10)
+except (OSError, zmq.ZMQError) as error:
+    raise SystemExit(error.errno)
+except MemoryError:
+    raise SystemExit({errno.ENOMEM})
+"""
+    environment = os.environ | {"ZETCD_EXTENSION": str(int(receiving == "direct"))}
+    sender = node.sender(receiving)
+    sender.send(0, b"first", b"")
+    command = [sys.executable, "-c", program]
+    with subprocess.Popen(command, env=environment, stdout=subprocess.PIPE) as receiver:
+        receiver.stdout.readline()
+        sender.send(0, b"", LARGE)
+
+        def has_ended():
+            sender.send(0, b"later", b"")
+            return receiver.poll() is not None
+
+        waiting.poll(has_ended, PATIENCE_SECONDS)
+        receiver.kill()
+    assert receiver.returncode == errno.ENOMEM
