@@ -57,9 +57,11 @@ from zetcd.messages.top import GatewayTraffic, TopQuery
 from zetcd.runtime.clock import Clock
 from zetcd.runtime.files.background import LatestResult
 from zetcd.runtime.files.runtime_directory import DataDirectory, make_private_directory
+from zetcd.runtime.listener_check import descriptor_problem
 from zetcd.runtime.mailbox import Address, ZmqMailbox, socket_path
 from zetcd.runtime.processes.crash_log import report_crash
 from zetcd.runtime.processes.service_notify import notify
+from zetcd.runtime.processes.shortage import shortage_explains
 from zetcd.runtime.processes.spawner import EventKind, Spawner, SpawnerEvent
 from zetcd.runtime.processes.stop_signals import received_signals
 from zetcd.supervision.control import ControlServer
@@ -312,6 +314,8 @@ class Supervisor:
         for key in self._policy.overdue_actors(now):
             if (activity := self._processes.activity(key)) is not None:
                 self._policy.record_activity(key, activity, now)
+            elif descriptor_problem():
+                self._policy.assume_active(key, now)
             if key == APPLY and (progress := self._start_progress()) != self._last_progress:
                 self._last_progress = progress
                 self._policy.record_progress(key)
@@ -341,7 +345,7 @@ class Supervisor:
         if event.value == 0:
             self._log.error("could not fork", died=str(process.address))
             self._processes.remove(process.address)
-            self._policy.exited(process.address, ExitCode.FAILED, now)
+            self._policy.exited(process.address, ExitCode.SHORTAGE, now)
         elif process.is_kill_pending:
             self._spawner.kill(process.pid)
 
@@ -378,6 +382,8 @@ class Supervisor:
             return ExitCode.RESTORE
         if address == APPLY and retries_on_disk(self._config, code):
             return ExitCode.RESTORE
+        if shortage_explains(code):
+            return ExitCode.SHORTAGE
         hung = self._policy.has_hung(address)
         if found := repairs.policy.suspected_damage(address.role, code, time.time(), hung=hung):
             repairs.report(found)

@@ -8,6 +8,7 @@ import os
 import signal
 import time
 from collections.abc import Callable, Sequence
+from contextlib import suppress
 from dataclasses import dataclass
 from importlib import import_module
 from types import ModuleType
@@ -19,6 +20,7 @@ import zmq
 
 from zetcd.actors.actor import Actor
 from zetcd.actors.apply.store_failures import store_failed
+from zetcd.common.threads import NoThread
 from zetcd.config import Config, SupervisorConfig
 from zetcd.errors import ExitCode, WalCorruption, ZetcdError, cause_of, exit_code_of
 from zetcd.messages.codec import UnionDecoder
@@ -160,14 +162,19 @@ def run_actor(config: Config, address: Address, incarnation: int) -> int:
     except Exception as error:  # noqa: BLE001 - logged by `exit_code_after`
         return exit_code_after(error, config, address.role)
     finally:
-        _close(actor, mailbox, context)
+        with suppress(MemoryError):
+            _close(actor, mailbox, context)
 
 
 def exit_code_after(error: Exception, config: Config, role: ActorRole) -> ExitCode:
     """Log the error that ended an actor, and return the exit code for its process."""
-    code = _log_error(error, config, role)
+    try:
+        code = _log_error(error, config, role)
+    except MemoryError:
+        code = exit_code_of(error) if isinstance(error, ZetcdError) else ExitCode.SHORTAGE
     # A failed write or sync remains fatal, whatever its cause.
-    return ExitCode.SHORTAGE if code == ExitCode.FAILED and is_shortage(error) else code
+    is_final = code in (ExitCode.DISK, ExitCode.CORRUPTION) and not isinstance(error, NoThread)
+    return ExitCode.SHORTAGE if not is_final and is_shortage(error) else code
 
 
 def _log_error(error: Exception, config: Config, role: ActorRole) -> ExitCode:

@@ -57,13 +57,17 @@ from zetcd.messages.storage import (
     StorageAppend,
 )
 from zetcd.runtime.clock import Clock
-from zetcd.runtime.files.durable import OSFileSystem, ReadFailed
+from zetcd.runtime.files.background import keep_threads
+from zetcd.runtime.files.durable import ReadFailed
 from zetcd.runtime.files.log_background import LogBackground
+from zetcd.runtime.files.log_files import PatientFileSystem
 from zetcd.runtime.files.log_options import TAIL_BYTES, LogOptions
 from zetcd.runtime.files.log_storage import LOCK_NAME, ZEROED_BYTES, LogStorage
+from zetcd.runtime.listener_check import descriptor_problem
 from zetcd.runtime.mailbox import Address, Mailbox
 from zetcd.runtime.peers.links import PeerSender, ZmqPeerSender
 from zetcd.runtime.peers.routes import PeerRoutes
+from zetcd.runtime.processes.shortage import log_shortage
 from zetcd.runtime.sockets.inlet import Pollable
 from zetcd.telemetry.metrics import Histogram, histogram_sample, sample
 
@@ -98,6 +102,8 @@ _BUFFERED_SECONDS: Final = 0.04
 _MESSAGES_PER_ITERATION_MAX: Final = 32_768
 #: How often the actor does its upkeep and reports the log size to the snapshot actor.
 _UPKEEP_SECONDS: Final = 1.0
+#: The background jobs prepare a segment, sync its name, delete old segments and write the history's hints.
+_THREADS: Final = 4
 #: Each segment is closed at a random offset within the last 1/16 of the configured segment size.
 _STAGGER_SHARE: Final = 16
 #: The number of recent fdatasync durations kept for the statistics in `zetcd status`.
@@ -118,10 +124,11 @@ def build(setting: ActorContext) -> tuple[Actor, Sequence[Pollable]]:
     if config.unsafe_no_fsync:
         log.warning("unsafe-no-fsync is on: a power loss loses acknowledged writes")
     started = setting.clock.now()
-    storage = open_usable_log(setting, OSFileSystem(), _log_options(config))
+    storage = open_usable_log(setting, PatientFileSystem(), _log_options(config))
     if isinstance(storage, UnusableLog):
         return storage, ()
     if not config.unsafe_no_fsync:
+        keep_threads(_THREADS)
         storage.background = LogBackground(config.wal_dir, config.wal.segment_bytes)
     if storage.is_pristine and config.initial_cluster_state == "new" and config.identity is None:
         storage.append([bootstrap_append(config)])
@@ -445,6 +452,9 @@ class WalActor(Actor):
     def _do_upkeep(self, now: float) -> None:
         """Poll the archiver's progress, advance any repair or format change, and pace the background work."""
         self._next_upkeep = now + _UPKEEP_SECONDS
+        if problem := descriptor_problem():
+            log_shortage("checking the log's files", problem)
+            return
         self._releaser.poll_archive(now)
         storage = self._storage
         self._step_repair(now)

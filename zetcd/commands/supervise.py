@@ -36,7 +36,7 @@ from zetcd.errors import ExitCode, Problem, ZetcdError, cause_of, exit_code_of, 
 from zetcd.offline.check.member_lock import MemberPaths
 from zetcd.offline.overwritten import roll_back_to_copy
 from zetcd.runtime.clock import SystemClock
-from zetcd.runtime.files.background import in_background, run_concurrently
+from zetcd.runtime.files.background import in_background, keep_threads, run_concurrently
 from zetcd.runtime.files.etcd_files import refuse_etcd_data
 from zetcd.runtime.files.given_directories import prepare_directory
 from zetcd.runtime.files.runtime_directory import (
@@ -74,6 +74,9 @@ from zetcd.telemetry import log as telemetry
 
 #: The number of file descriptors that an actor needs on top of its client connections, including a safety margin.
 _DESCRIPTORS_SPARE: Final = 200
+#: The supervisor's background jobs read the start's progress and the archive's summary, remember the archive and the
+#: authorities, reserve incarnations, repair files and survey them.
+_THREADS: Final = 7
 #: How often a starting member checks whether offline commands have released its data directory.
 _READERS_PAUSE_SECONDS: Final = 0.1
 
@@ -176,6 +179,8 @@ def run_node(
     except ZetcdError as error:
         ending = NodeExit(exit_code_of(error), None)
         log.error("cannot start", error=cause_of(error), exit_code=int(ending.code))
+    except MemoryError:
+        log.error("the supervisor ran out of memory; all actors were terminated")
     except SpawnerDied as error:
         log.error("the spawner died; all actors were terminated", error=str(error))
     except OSError as error:
@@ -326,6 +331,7 @@ def _run(
     ending: NodeExit | None = None
     try:
         in_background(load_mapped_code)
+        keep_threads(_THREADS)
         context = zmq.Context(io_threads=1)
         supervisor = Supervisor(
             config,
@@ -344,8 +350,9 @@ def _run(
         if context is not None:
             context.destroy(linger=0)
         remove_runtime_dir(Path(config.runtime_dir))
-        with run_concurrently(lambda: stamp_stop(_parts(config))):
-            if ending is not None:
-                # The store is not saved after an exception, because the apply actor may still be writing to it.
-                save_store(config)
+        stamped = in_background(lambda: stamp_stop(_parts(config)))
+        if ending is not None:
+            # The store is not saved after an exception, because the apply actor may still be writing to it.
+            save_store(config)
+        stamped.result()
         data.close()

@@ -15,7 +15,10 @@ import threading
 import weakref
 from collections import deque
 from collections.abc import Callable, Sequence
+from functools import partial
 from typing import Final, NamedTuple
+
+from zetcd.common.threads import NoThread, start_thread
 
 #: The maximum number of concurrent lookups, including hung ones.
 _LOOKUPS_MAX: Final = 256
@@ -131,23 +134,18 @@ class NameLookups:
             self._last_number += 1
             running.append(self._last_number)
         # Use a daemon thread, so that the process can exit without waiting for a name server.
-        thread = threading.Thread(
-            target=self._look_up,
-            args=(name, self._last_number),
-            name=f"lookup of {name}",
-            daemon=True,
-        )
         try:
-            thread.start()
-        except RuntimeError as error:
-            # The per-user thread limit has been reached.
-            self._take(self._last_number, LookupResult(name, (), str(error)))
+            start_thread(partial(self._look_up, name, self._last_number))
+        except NoThread as error:
+            self._take(self._last_number, LookupResult(name, (), str(error.strerror)))
 
     def _look_up(self, name: str, number: int) -> None:
         try:
             response = LookupResult(name, self._resolve(name))
         except OSError as error:
             response = LookupResult(name, (), error.strerror or str(error))
+        except MemoryError:
+            response = LookupResult(name, (), "out of memory")
         self._take(number, response)
 
     def _take(self, number: int, response: LookupResult) -> None:

@@ -166,7 +166,9 @@ class JwtTokens:
         try:
             keys = read_keys(self._options)
             self._check_keys(keys)
-        except (OSError, ValueError) as error:
+        except (OSError, ValueError, MemoryError) as error:
+            if self._files.retry_after(error):
+                return
             # A file may be partially written, or only one of the keys may have been replaced so far. Try again the next
             # time the files change.
             log.warning("failed to reload JWT keys; keeping the previous keys", error=str(error))

@@ -85,10 +85,12 @@ class NativeKeys:
                 self._set_client_keys(self._listed)
             if self._key_file.have_changed():
                 self.is_outdated = read_pair(*self._key_file.paths).public != self.pair.public
-        except UnusableKeys as error:
+        except (UnusableKeys, MemoryError) as error:
+            if self._key_file.retry_after(error) and self._client_files.retry_after(error):
+                return
             # The file may be only partially written, and will be reloaded the next time it changes. The previous poll
             # may also have read a partial file, so do not revoke any keys based on that poll.
-            if error.path == self._client_keys_file:
+            if isinstance(error, UnusableKeys) and error.path == self._client_keys_file:
                 self._listed = self._clients or {}
             log.warning("failed to reload keys; keeping the previous keys", error=str(error))
 

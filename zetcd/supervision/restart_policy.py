@@ -161,6 +161,8 @@ class _Actor:
     planned_restarts: int = 0
     #: Whether the actor is being killed because it is stuck in an infinite loop or unexpectedly blocked.
     has_hung: bool = False
+    #: Whether any of the actor's processes has reported, which shows that the member's limits suffice.
+    has_run: bool = False
 
     @property
     def busy_seconds(self) -> float:
@@ -182,6 +184,8 @@ class _Group:
     counted: deque[float] = field(default_factory=deque)
     #: The time at which the group's waiting actors will be started.
     start_at: float = 0.0
+    #: The time of the first crash in the current series.
+    failing_since: float = 0.0
 
 
 class RestartPolicy:
@@ -213,6 +217,7 @@ class RestartPolicy:
         actor = self._actors[key]
         if actor.phase in (Phase.STARTING, Phase.RUNNING):
             actor.phase = Phase.RUNNING
+            actor.has_run = True
             actor.last_contact_at = now
             actor.first_sample = actor.last_sample = None
             actor.is_ready = is_ready
@@ -253,9 +258,19 @@ class RestartPolicy:
             how = actor.kill_reason if phase is Phase.KILLED else _describe_exit(exit_code)
             self._fail_entry(key, entry, how, now)
         elif phase is not Phase.KILLED:
-            self._count_crash(
-                key, _describe_exit(exit_code), now, has_started=phase is Phase.RUNNING
-            )
+            self._on_crash(key, exit_code, now, has_started=phase is Phase.RUNNING)
+
+    def _on_crash(self, key: ActorKey, exit_code: int, now: float, *, has_started: bool) -> None:
+        """Count a crash, unless it is due to a shortage that has lasted for less than the restart window."""
+        group = self._group_of[key]
+        window = self._config.restart_window_seconds
+        if not group.crashes or now > group.crashes[-1] + window:
+            group.failing_since = now
+        may_pass = self._actors[key].has_run and now < group.failing_since + window
+        if exit_code == ExitCode.SHORTAGE and may_pass:
+            self._restart_later(key, now)
+        else:
+            self._count_crash(key, _describe_exit(exit_code), now, has_started=has_started)
 
     def overdue_actors(self, now: float) -> tuple[ActorKey, ...]:
         """Return the actors whose reports are overdue. The caller should pass their activity to `record_activity`."""
@@ -274,6 +289,10 @@ class RestartPolicy:
         has_worked = before is not None and activity.was_active_since(before)
         if has_worked or activity.is_runnable or activity.waits_for_disk:
             actor.active_at = now
+
+    def assume_active(self, key: ActorKey, now: float) -> None:
+        """Record that the kernel cannot be asked about an actor for now, which does not show that it is stuck."""
+        self._actors[key].active_at = now
 
     def record_progress(self, key: ActorKey) -> None:
         """Reset the CPU time count for an actor that is making progress despite not reporting."""

@@ -17,6 +17,7 @@ from typing import Final
 
 import structlog
 
+from zetcd.common.threads import keep_running
 from zetcd.telemetry.outputs import Output
 
 #: The maximum total size of the lines that are queued for one output.
@@ -45,8 +46,9 @@ class LogQueue:
         self._sender.setsockopt(socket.SOL_SOCKET, socket.SO_SNDBUF, QUEUE_BYTES_MAX)
         self._sender.setblocking(False)
         self._unsent_count = 0
+        self._buffer = memoryview(bytearray(_HEADER.size + LINE_BYTES_MAX))
         self._writers: list[_Writer] = []
-        self._thread = threading.Thread(target=self._receive, daemon=True)
+        self._thread = threading.Thread(target=keep_running, args=(self._receive,), daemon=True)
 
     def write(self, line: bytes) -> None:
         """Queue one line without blocking, or drop it if there is no room."""
@@ -71,7 +73,7 @@ class LogQueue:
         self._thread.start()
 
     def _receive(self) -> None:
-        while packet := self._receiver.recv(_HEADER.size + LINE_BYTES_MAX):
+        while packet := self._buffer[: self._receiver.recv_into(self._buffer)].tobytes():
             (unsent_count,) = _HEADER.unpack_from(packet)
             for writer in self._writers:
                 writer.add(packet[_HEADER.size :], unsent_count)
@@ -97,7 +99,7 @@ class _Writer:
         self._bytes_count = 0
         self._is_closing = False
         self.dropped_count = self._reported_count = 0
-        self._thread = threading.Thread(target=self._run, daemon=True)
+        self._thread = threading.Thread(target=keep_running, args=(self._run,), daemon=True)
         self._thread.start()
 
     def add(self, line: bytes, unsent_count: int) -> None:

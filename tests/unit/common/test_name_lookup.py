@@ -9,6 +9,7 @@ from collections.abc import Iterator
 
 import pytest
 
+from tests.waiting import wait_until
 from zetcd.common.name_lookup import LookupResult, NameLookups, is_address, look_up, socket_address
 
 
@@ -35,11 +36,12 @@ def server() -> Iterator[NameServer]:
     server.released.set()
 
 
-def wait_for_lookups(name: str) -> None:
-    for thread in threading.enumerate():
-        if thread.name == f"lookup of {name}":
-            thread.join(20)
-            assert not thread.is_alive()
+def wait_for_lookups(lookups: NameLookups) -> None:
+    def have_ended() -> bool:
+        with lookups._lock:
+            return not lookups._threads_count
+
+    wait_until(have_ended, "all lookups have ended")
 
 
 def next_answers(lookups: NameLookups) -> list[LookupResult]:
@@ -77,7 +79,7 @@ def test_a_lookup_that_a_later_one_has_overtaken_says_nothing() -> None:
     turns[1].set()
     assert next_answers(lookups) == [LookupResult("moved", ("10.0.0.1",))]
     turns[0].set()
-    wait_for_lookups("moved")
+    wait_for_lookups(lookups)
     assert lookups.results() == []
     lookups.close()
 
@@ -109,7 +111,7 @@ def test_an_answer_after_the_end_is_nobodys(server: NameServer) -> None:
     lookups.close()
     server.released.set()
     # If the lookup thread used the closed file descriptor, it would report an error here.
-    wait_for_lookups("slow")
+    wait_for_lookups(lookups)
 
 
 def test_localhost_has_the_address_at_which_members_listen() -> None:

@@ -366,3 +366,30 @@ def test_a_start_may_compute_as_long_as_it_makes_progress():
         assert node.wait(CONFIG.start_seconds_max - 1, silent=(APPLY,)) == Actions()
         node.policy.record_progress(APPLY)
     assert node.wait(CONFIG.start_seconds_max + 1, silent=(APPLY,)).stop is not None
+
+
+def seconds_until_a_shortage_stops(node: Node) -> float:
+    began = node.now
+    while node.exit(APPLY, ExitCode.SHORTAGE).stop is None and node.now < began + 100:
+        assert node.wait(0.5, silent=(APPLY,)).start == (APPLY,)
+    return node.now - began
+
+
+def test_a_shortage_counts_only_once_it_has_outlasted_the_restart_window() -> None:
+    node = Node()
+    node.run()
+    assert seconds_until_a_shortage_stops(node) == 32
+
+
+def test_limits_under_which_an_actor_has_never_run_stop_the_member_at_once() -> None:
+    node = Node()
+    node.ready()
+    assert seconds_until_a_shortage_stops(node) == 2
+
+
+def test_an_actor_is_not_stuck_while_the_kernel_cannot_be_asked() -> None:
+    node = Node()
+    node.run()
+    for _ in range(10):
+        node.policy.assume_active(APPLY, node.now)
+        assert node.wait(1, silent=(APPLY,)).kill == ()

@@ -34,6 +34,7 @@ from zetcd.runtime.files.archive_hold import requested_checkpoint
 from zetcd.runtime.files.checkpoint_tables import CheckpointSource
 from zetcd.runtime.files.checkpoints import CheckpointDraft, CheckpointFiles, Verification
 from zetcd.runtime.files.durable import ReadFailed
+from zetcd.runtime.processes.shortage import NO_DESCRIPTOR, log_shortage
 from zetcd.telemetry.metrics import Histogram
 
 
@@ -164,7 +165,8 @@ class Checkpointer:
             self._unmarked = None
         try:
             keep, damaged = self._kept_count(self._newest_info()), self._damaged
-        except ReadFailed:
+        except OSError as error:
+            _raise_unless_passing(error)
             self._reported_mark = None
             return
         oldest = self._files.oldest_kept(marked_index=index, keep=keep, damaged=damaged)
@@ -200,7 +202,8 @@ class Checkpointer:
             return
         try:
             self._step(store, now)
-        except ReadFailed:
+        except OSError as error:
+            _raise_unless_passing(error)
             # Retry at the next poll. The scrubber determines whether the read error is permanent.
             if self._verification is not None:
                 self._verification.close()
@@ -451,3 +454,10 @@ class Checkpointer:
             self._draft.close()
         if self._verification is not None:
             self._verification.close()
+
+
+def _raise_unless_passing(error: OSError) -> None:
+    if error.errno in NO_DESCRIPTOR:
+        log_shortage("maintaining checkpoints", error)
+    elif not isinstance(error, ReadFailed):
+        raise error

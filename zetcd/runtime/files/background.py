@@ -6,17 +6,21 @@ that a stalled disk does not delay interpreter shutdown. A process must not fork
 
 from __future__ import annotations
 
+import os
 import threading
 import time
 from collections.abc import Callable, Iterator
 from concurrent.futures import Future, ThreadPoolExecutor, wait
 from contextlib import contextmanager
-from queue import Queue
+from functools import partial
+from queue import Queue, SimpleQueue
 from typing import Final, Generic, TypeVar
 
 import structlog
 
+from zetcd.common.threads import NoThread, keep_running, start_thread
 from zetcd.runtime.processes.crash_log import report_crash
+from zetcd.runtime.processes.shortage import log_shortage
 
 T = TypeVar("T")
 
@@ -25,19 +29,56 @@ POLL_SECONDS: Final = 0.5
 #: How long `LatestResult` waits for a new result. A healthy disk responds much faster.
 _TIMEOUT_SECONDS: Final = 0.25
 
+#: A job does its blocking work, and returns the function that announces the outcome.
+_Job = Callable[[], Callable[[], None]]
+#: The inboxes of the lasting threads that have no job.
+_idle: list[SimpleQueue[_Job]] = []
+os.register_at_fork(after_in_child=_idle.clear)
+
+
+def keep_threads(count: int) -> None:
+    """Start lasting threads for `in_background`, one for each job that can be in progress at the same time."""
+    for _ in range(count):
+        inbox: SimpleQueue[_Job] = SimpleQueue()
+        start_thread(partial(keep_running, partial(_run_jobs, inbox)))
+        _idle.append(inbox)
+
+
+def _run_job(job: _Job) -> None:
+    announce = job()
+    announce()
+
+
+def _run_jobs(inbox: SimpleQueue[_Job]) -> None:
+    while True:
+        announce = inbox.get()()
+        # The job's owner must find this thread idle if it starts its next job at once.
+        _idle.append(inbox)
+        announce()
+
 
 def in_background(function: Callable[[], T]) -> Future[T]:
-    """Call ``function`` in a new thread, and return a future for its result or exception."""
+    """Call ``function`` in a thread of its own, and return a future for its result or exception.
+
+    If no lasting thread is idle and no new one can start, the future fails with `NoThread`.
+    """
     future: Future[T] = Future()
     future.set_running_or_notify_cancel()
 
-    def run() -> None:
+    def job() -> Callable[[], None]:
         try:
-            future.set_result(function())
+            return partial(future.set_result, function())
         except Exception as error:  # noqa: BLE001 - raised again by `Future.result`
-            future.set_exception(error)
+            return partial(future.set_exception, error)
 
-    threading.Thread(target=run, daemon=True).start()
+    try:
+        _idle.pop().put(job)
+    except IndexError:
+        try:
+            start_thread(partial(_run_job, job))
+        except NoThread as error:
+            log_shortage("a background job", error)
+            future.set_exception(error)
     return future
 
 
@@ -81,7 +122,7 @@ def poll_in_background(check: Callable[[], None]) -> None:
                 report_crash("checking files for changes failed", error)
                 structlog.get_logger().exception("checking files for changes failed")
 
-    threading.Thread(target=run, daemon=True).start()
+    start_thread(partial(keep_running, run))
 
 
 class LatestResult(Generic[T]):

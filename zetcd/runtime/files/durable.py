@@ -242,6 +242,10 @@ class OSFile:
 class OSFileSystem:
     """The `FileSystem` implementation that uses real system calls."""
 
+    def _with_descriptor(self, call: Callable[[], T]) -> T:
+        """Make a call that needs a new descriptor, and has no effect without one."""
+        return call()
+
     def make_directory(self, path: str) -> None:
         directory = Path(path)
         missing = [each for each in (directory, *directory.parents) if not each.exists()]
@@ -254,14 +258,14 @@ class OSFileSystem:
         if is_new:
             flags |= os.O_CREAT | os.O_EXCL
         try:
-            return OSFile(os.open(path, flags, FILE_MODE), path)
+            return OSFile(self._with_descriptor(lambda: os.open(path, flags, FILE_MODE)), path)
         except OSError as error:
             if error.errno == errno.EIO and not is_new:
                 raise ReadFailed(error.errno, error.strerror, path) from None
             raise
 
     def list_names(self, directory: str) -> list[str]:
-        return sorted(entry.name for entry in Path(directory).iterdir())
+        return self._with_descriptor(lambda: sorted(e.name for e in Path(directory).iterdir()))
 
     def rename(self, old_path: str, new_path: str) -> None:
         Path(old_path).rename(new_path)
@@ -270,7 +274,8 @@ class OSFileSystem:
         Path(path).unlink()
 
     def sync_directory(self, path: str) -> None:
-        descriptor = os.open(path, os.O_RDONLY | os.O_DIRECTORY | os.O_CLOEXEC)
+        flags = os.O_RDONLY | os.O_DIRECTORY | os.O_CLOEXEC
+        descriptor = self._with_descriptor(lambda: os.open(path, flags))
         try:
             os.fsync(descriptor)
         except OSError as error:

@@ -8,6 +8,7 @@ from collections.abc import Callable, Iterator
 from contextlib import contextmanager
 from typing import Final
 
+from zetcd.common.threads import NoThread, start_thread
 from zetcd.runtime.files.durable import OSFile
 from zetcd.runtime.files.memory_file import create_memory_file
 
@@ -25,10 +26,10 @@ class ExpendableFile:
         #: The error that every access raises once the content has been discarded.
         self.failure: OSError | None = None
         try:
-            threading.Thread(target=self._watch, args=(must_discard,), daemon=True).start()
-        except RuntimeError as error:
+            start_thread(lambda: self._watch(must_discard))
+        except NoThread:
             self._file.close()
-            raise OSError(errno.EAGAIN, str(error)) from error
+            raise
 
     def _watch(self, must_discard: Callable[[], bool]) -> None:
         while not self._closed.wait(_CHECK_SECONDS):

@@ -19,6 +19,7 @@ from zetcd.messages.codec import INVALID_INPUT, decode_stored, decoder_of, encod
 from zetcd.messages.raft import History, HistoryState
 from zetcd.runtime.files.disk_errors import is_out_of_space
 from zetcd.runtime.files.durable import FileSystem, ReadFailed
+from zetcd.runtime.processes.shortage import NO_DESCRIPTOR
 
 HISTORY_NAME: Final = "history"
 HISTORY_TEMP_NAME: Final = "history.tmp"
@@ -91,13 +92,13 @@ def write_history_state(
 ) -> None:
     """Replace the history file and its copy. Each replacement is atomic.
 
-    If only a hint has changed (``is_hint``) and the disk is full, the old files remain. The next write starts with new
-    temporary files, so a failed sync is never retried.
+    If only a hint has changed (``is_hint``) and space or descriptors are short, the old files remain. The next write
+    starts with new temporary files, so a failed sync is never retried.
     """
     try:
         _replace_files(filesystem, directory, _frame(encode((log_id, state))), is_synced=is_synced)
     except OSError as error:
-        if is_hint and is_out_of_space(error):
+        if is_hint and (is_out_of_space(error) or error.errno in NO_DESCRIPTOR):
             return
         raise
     if is_synced:

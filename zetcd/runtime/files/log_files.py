@@ -1,14 +1,23 @@
-"""The file operations of the log's background work, which the simulator replaces with operations in memory."""
+"""The file operations of the log and its background work, which the simulator replaces with operations in memory."""
 
 from __future__ import annotations
 
+import time
+from collections.abc import Callable
 from pathlib import Path
 from threading import Event
-from typing import Protocol
+from typing import Final, Protocol, TypeVar
 
 from zetcd.runtime.files import spare_segment
-from zetcd.runtime.files.durable import FileSystem
+from zetcd.runtime.files.durable import FileSystem, OSFileSystem
 from zetcd.runtime.files.gradual_removal import GradualFileSystem
+from zetcd.runtime.processes.shortage import NO_DESCRIPTOR, log_shortage
+
+T = TypeVar("T")
+
+#: The log waits up to ten seconds for a descriptor.
+_OPEN_ATTEMPTS: Final = 200
+_OPEN_PAUSE_SECONDS: Final = 0.05
 
 
 class LogFiles(FileSystem, Protocol):
@@ -29,7 +38,22 @@ class LogFiles(FileSystem, Protocol):
     def free_blocks(self, path: str, start: int, end: int) -> None: ...
 
 
-class OSLogFiles(GradualFileSystem):
+class PatientFileSystem(OSFileSystem):
+    """Waits for a descriptor as for a slow disk, because an error would stop the member. No sync is repeated."""
+
+    def _with_descriptor(self, call: Callable[[], T]) -> T:
+        for _ in range(_OPEN_ATTEMPTS):
+            try:
+                return call()
+            except OSError as error:
+                if error.errno not in NO_DESCRIPTOR:
+                    raise
+                log_shortage("opening a file of the log", error)
+            time.sleep(_OPEN_PAUSE_SECONDS)
+        return call()
+
+
+class OSLogFiles(PatientFileSystem, GradualFileSystem):
     """The `LogFiles` implementation that uses real system calls."""
 
     overwrites_in_place = staticmethod(spare_segment.overwrites_in_place)

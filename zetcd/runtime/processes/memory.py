@@ -10,6 +10,8 @@ import sys
 from pathlib import Path
 from typing import Final, NamedTuple
 
+from zetcd.runtime.processes.shortage import is_shortage
+
 
 class _Names(NamedTuple):
     """The names of the memory limit files and ``memory.stat`` fields for one cgroup version."""
@@ -25,6 +27,8 @@ _V2: Final = _Names(
 )
 #: cgroup v1 represents "no limit" as a value greater than this.
 _LIMIT_MAX: Final = 1 << 60
+#: The latest content of each file. Without it, a lack of descriptors would look like a lack of memory.
+_last_texts: dict[Path, str] = {}
 
 
 class Memory:
@@ -96,6 +100,8 @@ def _field(text: str, name: str, column: int = 0) -> int:
 def _text(path: Path) -> str:
     try:
         with path.open("rb", buffering=0) as file:
-            return file.readall().decode(errors="replace")
-    except OSError:
-        return ""
+            _last_texts[path] = file.readall().decode(errors="replace")
+    except OSError as error:
+        if not is_shortage(error):
+            return ""
+    return _last_texts.get(path, "")

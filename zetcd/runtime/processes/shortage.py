@@ -1,20 +1,72 @@
-"""Recognizes a lack of file descriptors or memory, which says nothing about the state of a member's files."""
+"""Recognizes a lack of file descriptors, threads or memory, which says nothing about the state of a member's files."""
 
 from __future__ import annotations
 
 import errno
+import mmap
+import resource
+import signal
+import threading
+import time
 from typing import Final
 
 import lmdb
+import structlog
 
-_NUMBERS: Final = frozenset({errno.EMFILE, errno.ENFILE, errno.ENOMEM, errno.ENOBUFS})
+from zetcd.common.threads import NoThread, lacks_memory, start_thread
+from zetcd.errors import ExitCode
+
+NO_DESCRIPTOR: Final = frozenset({errno.EMFILE, errno.ENFILE})
+_NUMBERS: Final = NO_DESCRIPTOR | {errno.ENOMEM, errno.ENOBUFS}
+#: A shortage is logged again once it has not been seen for this long.
+_QUIET_SECONDS: Final = 60.0
+#: An actor cannot start with less than this.
+_ACTOR_BYTES: Final = 32 * 1024 * 1024
+_ACTOR_THREADS: Final = 4
+
+_seen_at: dict[str, float] = {}
 
 
 def is_shortage(error: BaseException) -> bool:
-    """Return whether ``error``, or an error that caused it, reports a lack of descriptors or memory."""
+    """Return whether ``error``, or an error that caused it, reports a lack of descriptors, threads or memory."""
     # Errors from the operating system and from ZeroMQ have no common base class, but both have ``errno``.
     number = error.code if isinstance(error, lmdb.Error) else getattr(error, "errno", None)
-    if isinstance(error, MemoryError) or number in _NUMBERS:
+    if lacks_memory(error) or isinstance(error, NoThread) or number in _NUMBERS:
         return True
-    cause = error.__cause__
+    # ``raise ... from None`` hides a cause only from the traceback.
+    cause = error.__cause__ or (error.__context__ if error.__suppress_context__ else None)
     return cause is not None and cause is not error and is_shortage(cause)
+
+
+def log_shortage(work: str, error: object) -> None:
+    """Log that ``work`` has to wait, once for each shortage."""
+    now = time.monotonic()
+    if now >= _seen_at.get(work, float("-inf")) + _QUIET_SECONDS:
+        structlog.get_logger().warning(
+            "work is delayed by a limit",
+            work=work,
+            error=str(error),
+            open_files_max=resource.getrlimit(resource.RLIMIT_NOFILE)[0],
+            mend="raise the limit on open files (LimitNOFILE=), threads (TasksMax=) or memory",
+        )
+    _seen_at[work] = now
+
+
+def shortage_explains(exit_code: int) -> bool:
+    """Return whether an actor has crashed while its supervisor, which calls this, is short of resources too.
+
+    Libraries crash without memory, and libzmq aborts without a thread, just as LMDB does on a damaged page. Real damage
+    causes another crash after the shortage.
+    """
+    if exit_code not in (ExitCode.FAILED, -signal.SIGSEGV, -signal.SIGABRT):
+        return False
+    done = threading.Event()
+    try:
+        mmap.mmap(-1, _ACTOR_BYTES, mmap.MAP_PRIVATE).close()
+        for _ in range(_ACTOR_THREADS if exit_code == -signal.SIGABRT else 0):
+            start_thread(done.wait)
+    except (OSError, MemoryError):
+        return True
+    finally:
+        done.set()
+    return False

@@ -4,9 +4,11 @@ from __future__ import annotations
 
 import os
 from collections.abc import Callable, Sequence
-from concurrent.futures import ThreadPoolExecutor
 from pathlib import Path
 from typing import Final, TypeVar
+
+from zetcd.common.threads import NoThread
+from zetcd.runtime.files.background import in_background
 
 T = TypeVar("T")
 
@@ -39,18 +41,21 @@ def _text(path: Path) -> str:
 
 
 class Workers:
-    """A pool of threads that share no state with their caller."""
+    """Threads that share no state with their caller."""
 
     def __init__(self, count: int) -> None:
-        """Create a pool of ``count`` threads, which are started on demand."""
+        """Run up to ``count`` jobs at a time."""
         self.count = count
-        self._pool = ThreadPoolExecutor(count)
 
     def run(self, jobs: Sequence[Callable[[], T]]) -> list[T]:
-        """Run the jobs and return their results in the same order."""
-        if len(jobs) == 1:
-            return [jobs[0]()]
-        return [each.result() for each in [self._pool.submit(job) for job in jobs]]
+        """Run the jobs and return their results in the same order. The caller runs any job that gets no thread."""
+        results: list[T] = []
+        for start in range(0, len(jobs), self.count):
+            others = [(job, in_background(job)) for job in jobs[start + 1 : start + self.count]]
+            results.append(jobs[start]())
+            for job, call in others:
+                results.append(job() if isinstance(call.exception(), NoThread) else call.result())
+        return results
 
     def close(self) -> None:
-        self._pool.shutdown()
+        """Do nothing, because each thread ends with its job."""

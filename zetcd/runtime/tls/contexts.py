@@ -25,6 +25,7 @@ from zetcd.config import Config, TransportSecurity
 from zetcd.config.cipher_suites import openssl_ciphers
 from zetcd.config.rules import format_value
 from zetcd.errors import ConfigError, Problem
+from zetcd.runtime.processes.shortage import is_shortage, log_shortage
 from zetcd.runtime.tls.handshakes import Handshake, failure_of
 from zetcd.runtime.tls.openssl import (
     ANY_USAGE,
@@ -276,6 +277,14 @@ class WatchedFiles:
         if versions == self._versions:
             return False
         self._versions = versions
+        return True
+
+    def retry_after(self, error: Exception) -> bool:
+        """Return whether a shortage kept the files from being read. If so, they count as changed again."""
+        if not is_shortage(error):
+            return False
+        log_shortage("reloading keys", error)
+        self._versions = ()
         return True
 
     def _stat_files(self) -> tuple[_FileVersion | None, ...]:

@@ -8,7 +8,7 @@ from typing import Final, TypeVar
 
 import structlog
 
-from zetcd.runtime.files.background import in_background
+from zetcd.runtime.files.background import in_background, keep_threads
 from zetcd.runtime.tls.contexts import WatchedFiles
 
 T = TypeVar("T")
@@ -24,6 +24,7 @@ async def renewals(files: WatchedFiles, read: Callable[[], T]) -> AsyncIterator[
     disk I/O.
     """
     log = structlog.get_logger()
+    keep_threads(1)
     failure = ""
     while True:
         await asyncio.sleep(RENEWAL_INTERVAL_SECONDS)

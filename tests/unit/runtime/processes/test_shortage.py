@@ -3,22 +3,29 @@
 from __future__ import annotations
 
 import errno
+import resource
 import subprocess
 import sys
+from contextlib import contextmanager
 
 import lmdb
 import pytest
+import structlog.testing
 import zmq
 
 from tests import crashes
 from zetcd.actors.run import exit_code_after
+from zetcd.common.keys.curve import write_keys
+from zetcd.common.threads import NoThread
 from zetcd.config import Config
 from zetcd.core.repair.policy import Ledger, RepairPolicy
 from zetcd.core.wal.record import EntriesRecord
-from zetcd.errors import DiskFailed, ExitCode, InvariantViolation, WalCorruption
+from zetcd.errors import DiskFailed, ExitCode, InvariantViolation, WalCorruption, ZetcdError
 from zetcd.messages.node import ActorRole
 from zetcd.runtime.files.durable import OSFileSystem
 from zetcd.runtime.lmdb import trust
+from zetcd.runtime.native_keys import NativeKeys
+from zetcd.runtime.processes.memory import Memory
 from zetcd.supervision.restart_policy import FATAL_EXIT_CODES
 
 
@@ -34,6 +41,7 @@ def with_attribute(error, name, value):
         (OSError(errno.ENFILE, "open"), False),
         (zmq.ZMQError(errno.EMFILE), False),
         (MemoryError(), False),
+        (NoThread(errno.EAGAIN, "start"), False),
         (with_attribute(lmdb.Error("open"), "code", errno.EMFILE), False),
         (with_attribute(lmdb.MemoryError("map"), "code", errno.ENOMEM), False),
         (with_attribute(InvariantViolation(), "__cause__", MemoryError()), False),
@@ -87,3 +95,88 @@ record.entries()
 def test_a_record_that_declares_an_impossible_length_is_damaged():
     with pytest.raises(WalCorruption):
         EntriesRecord(1, 1, 1, b"\xdd\xff\xff\xff\xff").entries()
+
+
+@contextmanager
+def no_descriptors():
+    limits = resource.getrlimit(resource.RLIMIT_NOFILE)
+    resource.setrlimit(resource.RLIMIT_NOFILE, (0, limits[1]))
+    try:
+        yield
+    finally:
+        resource.setrlimit(resource.RLIMIT_NOFILE, limits)
+
+
+def test_memory_does_not_seem_exhausted_for_lack_of_descriptors():
+    memory = Memory()
+    before = memory.free_bytes(0)
+    with no_descriptors():
+        during = memory.free_bytes(0)
+    assert during == before
+
+
+def test_keys_that_cannot_be_opened_for_now_are_no_misconfiguration(tmp_path):
+    key_file, _ = write_keys(tmp_path, "node1")
+    with pytest.raises(ZetcdError) as raised, no_descriptors():
+        NativeKeys(str(key_file), "")
+    assert exit_code_after(raised.value, Config(), ActorRole.GATEWAY) is ExitCode.SHORTAGE
+
+
+def test_keys_that_change_during_a_shortage_are_loaded_after_it(tmp_path):
+    key_file, _ = write_keys(tmp_path, "node1")
+    keys = NativeKeys(str(key_file), "")
+    write_keys(tmp_path, "other")[0].replace(key_file)
+    with structlog.testing.capture_logs() as logged, no_descriptors():
+        keys.reload_if_changed()
+        keys.reload_if_changed()
+    assert [each["work"] for each in logged] == ["reloading keys"]
+    keys.reload_if_changed()
+    assert keys.is_outdated
+
+
+def output_without_memory(before, during):
+    """Run ``during`` in a process that can reuse the stack of an ended thread, but gets no new memory."""
+    program = f"""
+import os, resource, threading
+from zetcd.runtime.files.background import in_background, keep_threads
+from zetcd.runtime.processes.shortage import log_shortage, shortage_explains
+from zetcd.runtime.processes.workers import Workers
+log_shortage("a background job", "")
+{before}
+count = len(os.listdir("/proc/self/task"))
+in_background(int).result()
+while len(os.listdir("/proc/self/task")) > count:
+    pass
+heap = [bytes(size) for size in range(1, 4000)][::7]
+resource.setrlimit(resource.RLIMIT_DATA, (1, 1))
+print({during}, flush=True)
+os._exit(0)
+"""
+    done = subprocess.run(
+        [sys.executable, "-c", program], capture_output=True, check=False, text=True, timeout=60
+    )
+    assert done.returncode == 0, done.stderr
+    return done.stdout.splitlines()[-1]
+
+
+def test_a_thread_that_dies_while_it_starts_is_not_awaited():
+    assert output_without_memory("", "type(in_background(int).exception()).__name__") == "NoThread"
+
+
+def test_a_blocked_job_leaves_the_other_lasting_threads_to_later_jobs():
+    before = "keep_threads(2); in_background(threading.Event().wait)"
+    assert (
+        output_without_memory(before, "sum(in_background(lambda: 1).result() for _ in range(99))")
+        == "99"
+    )
+
+
+def test_passwords_are_checked_without_new_threads():
+    assert output_without_memory("", "Workers(2).run([int, float, list])") == "[0, 0.0, []]"
+
+
+def test_only_a_crash_during_a_shortage_is_explained_by_it():
+    found = output_without_memory(
+        "before = shortage_explains(-6)", "before, *map(shortage_explains, (-6, -11, 5))"
+    )
+    assert found == "False True True False"
