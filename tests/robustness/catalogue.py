@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import random
 from collections.abc import Callable
 from functools import partial
 from typing import Final
@@ -24,6 +25,7 @@ from tests.robustness.faults.log_files import FlippedBits, FlippedStoreBits, Los
 from tests.robustness.faults.network import BadNetwork, Flapping, Partition
 from tests.robustness.faults.processes import KillActor, KillMember, StopActor, StopReader
 from tests.robustness.faults.resets import MixedResets
+from tests.robustness.faults.shortages import RESOURCES, WORKS, Shortage
 from tests.robustness.faults.snapshots import Blackhole, HurtStream
 from tests.robustness.faults.stores import EmptyDisk, LongReplay, RebuiltStore, ReturningDisk
 
@@ -155,10 +157,14 @@ def _leaders() -> list[FaultFactory]:
     ]
 
 
+def _shortages() -> list[FaultFactory]:
+    return [partial(work, resource) for work in WORKS for resource in RESOURCES]
+
+
 def all_faults() -> list[FaultFactory]:
     """Return a factory for each fault, sorted by fault table row."""
     found = _processes() + _networks() + _clocks() + _disks() + _files_and_crowds() + _stores()
-    return sorted(found + _devices() + _leaders(), key=lambda make: make().row)
+    return sorted(found + _devices() + _leaders() + _shortages(), key=lambda make: make().row)
 
 
 #: A short selection with one fault from each row. Row 21 is omitted because its rounds are slow.
@@ -187,4 +193,7 @@ SHORT: Final[tuple[FaultFactory, ...]] = (
     lambda: DeviceTrouble(Incident("a stall", "the leader", "EIO"), file_system="xfs"),
     MixedLeaders,
     lambda: SnapshotTransfer("killed"),
+    lambda: Shortage("descriptors"),
+    partial(random.Random(1).choice(WORKS), "threads"),
+    partial(random.Random(2).choice(WORKS), "memory"),
 )

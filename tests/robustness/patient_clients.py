@@ -35,7 +35,7 @@ class PatientClients:
         self._prefix = prefix
         self._thread = LoopThread("patient clients")
         self._callers: dict[str, list[Caller]] = {}
-        self._tasks: list[asyncio.Task[None]] = []
+        self._tasks: list[asyncio.Task[object]] = []
         self._locks: list[bytes] = []
         self._numbers = itertools.count()
         self._is_ending = False
@@ -60,6 +60,10 @@ class PatientClients:
     def keep_busy(self, member: str, request: Message) -> None:
         """Send a request again as soon as it has succeeded."""
         self._spawn(self._repeat(member, self._callers[member][0], request, 0.0))
+
+    def send(self, member: str, request: Message) -> None:
+        """Send a request once, without waiting for its response."""
+        self._spawn(self._call(member, self._callers[member][-1], request))
 
     def finish(self, member: str) -> Iterator[str]:
         """Stop the clients, and yield a violation for each lost lock and wrong counter that ``member`` shows."""
@@ -112,7 +116,7 @@ class PatientClients:
     def _range(self, kind: bytes) -> RangeRequest:
         return RangeRequest(self._prefix + kind, range_end=prefix_end(self._prefix + kind))
 
-    def _spawn(self, work: Coroutine[None, None, None]) -> None:
+    def _spawn(self, work: Coroutine[None, None, object]) -> None:
         self._tasks.append(self._thread.do(lambda: asyncio.create_task(work)))
 
     def _ask(self, member: str, request: Message) -> Message:

@@ -9,7 +9,7 @@ import pytest
 from tests.robustness.catalogue import SHORT, FaultFactory, all_faults
 from tests.robustness.round import Verdict, run_round
 
-_ROWS = set(range(1, 25))
+_ROWS = set(range(1, 26))
 
 
 @pytest.mark.robustness
