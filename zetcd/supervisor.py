@@ -61,7 +61,7 @@ from zetcd.runtime.listener_check import descriptor_problem
 from zetcd.runtime.mailbox import Address, ZmqMailbox, socket_path
 from zetcd.runtime.processes.crash_log import report_crash
 from zetcd.runtime.processes.service_notify import notify
-from zetcd.runtime.processes.shortage import shortage_explains
+from zetcd.runtime.processes.shortage import ShortageWatch
 from zetcd.runtime.processes.spawner import EventKind, Spawner, SpawnerEvent
 from zetcd.runtime.processes.stop_signals import received_signals
 from zetcd.supervision.control import ControlServer
@@ -172,6 +172,7 @@ class Supervisor:
         progress.end()
         self._start_progress, self._last_progress = LatestResult(progress.read, ""), ""
         self._repairs = Repairs(config)
+        self._shortages = ShortageWatch()
         self._store_monitor = StoreMonitor(config)
         self._repairing = Repairing(None)
         #: The latest cluster view from the currently running raft actor.
@@ -382,7 +383,7 @@ class Supervisor:
             return ExitCode.RESTORE
         if address == APPLY and retries_on_disk(self._config, code):
             return ExitCode.RESTORE
-        if shortage_explains(code):
+        if self._shortages.explains(code, self._clock.now()):
             return ExitCode.SHORTAGE
         hung = self._policy.has_hung(address)
         if found := repairs.policy.suspected_damage(address.role, code, time.time(), hung=hung):

@@ -77,7 +77,8 @@ class PatientClients:
                 self._call(member, self._callers[member][0], LeaseRevokeRequest(lease))
             )
         counters = self._ask(member, self._range(b"counter")).kvs
-        yield from check_counters((each for each in self.operations if each.is_mutation), counters)
+        puts = (each for each in self.operations if isinstance(each.request, PutRequest))
+        yield from check_counters(puts, counters)
 
     def close(self) -> None:
         self._thread.do(lambda: [task.cancel() for task in self._tasks])

@@ -4,10 +4,11 @@ from __future__ import annotations
 
 import os
 import struct
+from contextlib import ExitStack
 from pathlib import Path
 from socket import AF_UNIX, SO_PEERCRED, SOL_SOCKET
 from socket import socket as system_socket
-from typing import Final, NamedTuple
+from typing import TYPE_CHECKING, Final, NamedTuple
 
 import msgspec
 
@@ -17,6 +18,13 @@ from zetcd.config.loading import used_fallback_runtime_dir
 from zetcd.messages.health import ReplicatorReport
 from zetcd.messages.state import ActorStates
 from zetcd.supervision.node_status import CONTROL_NAME, SUPERVISOR_NAME, ControlRequest, NodeStatus
+
+if TYPE_CHECKING:
+    import zmq
+
+#: The archiver and the replicator keep their connection, because libzmq aborts a supervisor that has reached its limit
+#: on open files when a new one arrives.
+_kept_sockets: dict[Path, zmq.Socket[bytes]] = {}
 
 #: The timeout for a status request. Unless the supervisor is stuck, it responds within one event loop iteration.
 RESPONSE_SECONDS_MAX: Final = 2.0
@@ -87,20 +95,29 @@ def _query_socket(name: str, path: Path, seconds: float, request: ControlRequest
         return NodeReply(name, None, _no_permission(path))
     except OSError:
         return NodeReply(name, None, f"not running: {path} does not exist")
-    import zmq  # noqa: PLC0415 - `zetcd --help` loads this module, and must answer at once
-
-    context: zmq.Context[zmq.Socket[bytes]] = zmq.Context.instance()
-    with context.socket(zmq.REQ) as socket:
-        socket.setsockopt(zmq.LINGER, 0)
-        socket.connect(f"ipc://{path}")
+    socket = _kept_sockets.pop(path, None) or _connect(path)
+    with ExitStack() as closing:
+        closing.callback(socket.close)
         socket.send(msgspec.json.encode(request))
         if not socket.poll(int(seconds * 1000)):
             return NodeReply(name, None, _diagnose_timeout(path, seconds))
         response = socket.recv()
+        is_periodic = request.archives_every > 0 or request.replicator is not None
+        if is_periodic and not _kept_sockets and _kept_sockets.setdefault(path, socket) is socket:
+            closing.pop_all()
     try:
         return NodeReply(name, decode_status(response))
     except msgspec.DecodeError as error:
         return NodeReply(name, None, f"unexpected response: {error}")
+
+
+def _connect(path: Path) -> zmq.Socket[bytes]:
+    import zmq  # noqa: PLC0415 - `zetcd --help` loads this module, and must answer at once
+
+    socket: zmq.Socket[bytes] = zmq.Context.instance().socket(zmq.REQ)
+    socket.setsockopt(zmq.LINGER, 0)
+    socket.connect(f"ipc://{path}")
+    return socket
 
 
 def decode_status(response: bytes) -> NodeStatus:

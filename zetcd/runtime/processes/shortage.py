@@ -4,10 +4,12 @@ from __future__ import annotations
 
 import errno
 import mmap
+import os
 import resource
 import signal
 import threading
 import time
+from contextlib import ExitStack
 from typing import Final
 
 import lmdb
@@ -23,6 +25,9 @@ _QUIET_SECONDS: Final = 60.0
 #: An actor cannot start with less than this.
 _ACTOR_BYTES: Final = 32 * 1024 * 1024
 _ACTOR_THREADS: Final = 4
+_ACTOR_DESCRIPTORS: Final = 64
+#: A shortage also explains the crashes that are reported this soon after its last sign.
+_AFTERMATH_SECONDS: Final = 3.0
 
 _seen_at: dict[str, float] = {}
 
@@ -52,21 +57,34 @@ def log_shortage(work: str, error: object) -> None:
     _seen_at[work] = now
 
 
-def shortage_explains(exit_code: int) -> bool:
-    """Return whether an actor has crashed while its supervisor, which calls this, is short of resources too.
+class ShortageWatch:
+    """Tells the supervisor which of its actors' crashes are due to a shortage.
 
-    Libraries crash without memory, and libzmq aborts without a thread, just as LMDB does on a damaged page. Real damage
-    causes another crash after the shortage.
+    Libraries crash without memory, and libzmq aborts without a thread or a descriptor, just as LMDB does on a damaged
+    page. Real damage causes another crash after the shortage.
     """
-    if exit_code not in (ExitCode.FAILED, -signal.SIGSEGV, -signal.SIGABRT):
-        return False
+
+    def __init__(self) -> None:
+        self._seen_at = float("-inf")
+
+    def explains(self, exit_code: int, now: float) -> bool:
+        """Record an actor's exit, and return whether it is a crash during a shortage."""
+        is_crash = exit_code in (ExitCode.FAILED, -signal.SIGSEGV, -signal.SIGABRT)
+        if exit_code == ExitCode.SHORTAGE or (is_crash and not _has_room_for_actor()):
+            self._seen_at = now
+        return is_crash and now < self._seen_at + _AFTERMATH_SECONDS
+
+
+def _has_room_for_actor() -> bool:
     done = threading.Event()
-    try:
-        mmap.mmap(-1, _ACTOR_BYTES, mmap.MAP_PRIVATE).close()
-        for _ in range(_ACTOR_THREADS if exit_code == -signal.SIGABRT else 0):
-            start_thread(done.wait)
-    except (OSError, MemoryError):
-        return True
-    finally:
-        done.set()
-    return False
+    with ExitStack() as held:
+        held.callback(done.set)
+        try:
+            mmap.mmap(-1, _ACTOR_BYTES, mmap.MAP_PRIVATE).close()
+            for _ in range(_ACTOR_THREADS):
+                start_thread(done.wait)
+            # Holding that many descriptors could itself make libzmq abort.
+            used = len(os.listdir("/proc/self/fd"))  # noqa: PTH208 - only the number matters
+        except (OSError, MemoryError) as error:
+            return not is_shortage(error)
+    return used + _ACTOR_DESCRIPTORS <= resource.getrlimit(resource.RLIMIT_NOFILE)[0]

@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import errno
 import resource
+import signal
 import subprocess
 import sys
 from contextlib import contextmanager
@@ -26,6 +27,7 @@ from zetcd.runtime.files.durable import OSFileSystem
 from zetcd.runtime.lmdb import trust
 from zetcd.runtime.native_keys import NativeKeys
 from zetcd.runtime.processes.memory import Memory
+from zetcd.runtime.processes.shortage import ShortageWatch
 from zetcd.supervision.restart_policy import FATAL_EXIT_CODES
 
 
@@ -139,7 +141,7 @@ def output_without_memory(before, during):
     program = f"""
 import os, resource, threading
 from zetcd.runtime.files.background import in_background, keep_threads
-from zetcd.runtime.processes.shortage import log_shortage, shortage_explains
+from zetcd.runtime.processes.shortage import ShortageWatch, log_shortage
 from zetcd.runtime.processes.workers import Workers
 log_shortage("a background job", "")
 {before}
@@ -175,8 +177,14 @@ def test_passwords_are_checked_without_new_threads():
     assert output_without_memory("", "Workers(2).run([int, float, list])") == "[0, 0.0, []]"
 
 
-def test_only_a_crash_during_a_shortage_is_explained_by_it():
-    found = output_without_memory(
-        "before = shortage_explains(-6)", "before, *map(shortage_explains, (-6, -11, 5))"
-    )
-    assert found == "False True True False"
+def test_a_crash_is_explained_by_a_lack_of_memory():
+    assert output_without_memory("", "ShortageWatch().explains(-11, 0)") == "True"
+
+
+def test_only_crashes_during_or_just_after_a_shortage_are_explained_by_it():
+    watch = ShortageWatch()
+    assert not watch.explains(-signal.SIGABRT, 0)
+    with no_descriptors():
+        during = [watch.explains(code, 10) for code in (-signal.SIGABRT, ExitCode.DISK)]
+    assert during == [True, False]
+    assert [watch.explains(-signal.SIGABRT, now) for now in (12, 14)] == [True, False]
