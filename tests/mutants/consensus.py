@@ -334,7 +334,7 @@ CONSENSUS: Final = (
     Mutant(
         "stalled leader leaves too early",
         "a follower that is far behind counts as able to vote without having tested its disk",
-        (Edit(_SYNC_PROBE, "        r.log_identity = replace(r.log_identity)\n", ""),),
+        (Edit(_SYNC_PROBE, "        rewrite_log_id(r)\n", ""),),
         Seeds(options=("--stall",)),
     ),
 )
