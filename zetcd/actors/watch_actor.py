@@ -25,6 +25,7 @@ from zetcd.core.mvcc.backend import Backend
 from zetcd.core.watch import Delivery, Hub, WatchOptions
 from zetcd.core.watch.budget import LEVELS
 from zetcd.core.watch.positions import PositionReports
+from zetcd.core.watch.room import RoomRequests
 from zetcd.errors import NotCapable, RequestTooManyRequests
 from zetcd.messages.base import Message
 from zetcd.messages.codec import UnionDecoder
@@ -124,6 +125,7 @@ class WatchActor(Actor):
         self._options = options
         self._hub = Hub(self._history, rng, options)
         self._positions = PositionReports(self._hub)
+        self._room = RoomRequests(self._hub)
         self._open_store = open_store
         self._close_store = close_store
         #: The time of the next attempt to open the store. Set to infinity until the apply actor reports that the store
@@ -187,6 +189,9 @@ class WatchActor(Actor):
         for number, positions in self._positions.take(now):
             if not self.mailbox.backlog(self._gateways[number]):
                 self.mailbox.send(self._gateways[number], positions)
+        for number, wanted in self._room.take(now):
+            if not self.mailbox.backlog(self._gateways[number]):
+                self.mailbox.send(self._gateways[number], wanted)
         self._history.release()
         self._report_interest()
 
@@ -205,15 +210,18 @@ class WatchActor(Actor):
             return min(max(0.0, self._open_store_at - now), super().wait_seconds(now))
         timer = self._hub.next_timer(now)
         seconds = super().wait_seconds(now) if timer is None else max(0.0, timer - now)
-        seconds = min(seconds, max(0.0, self._positions.due_at() - now))
+        seconds = min(seconds, max(0.0, min(self._positions.due_at(), self._room.due_at()) - now))
         return min(seconds, self._options.victim_retry_interval) if self._refused else seconds
 
     def metrics(self) -> tuple[MetricSample, ...]:
         counts = self._hub.watchers_count
+        budgets = [each.budget for each in self._hub.gateways.values()]
+        used = [each.used_bytes / each.bytes_max for each in budgets if each.bytes_max]
         return (
             sample("etcd_debugging_mvcc_watcher_total", sum(counts.values())),
             sample("etcd_debugging_mvcc_slow_watcher_total", counts["unsynced"] + counts["victim"]),
             sample("etcd_debugging_mvcc_watch_stream_total", self._hub.streams_count),
+            sample("zetcd_watch_budget_used_ratio", max(used, default=0.0)),
         )
 
     def facts(self) -> tuple[tuple[str, str], ...]:
@@ -293,7 +301,8 @@ class WatchActor(Actor):
             self._refused[delivery.gateway] = deque((delivery,))
 
     def _send(self, delivery: Delivery, address: Address) -> bool:
-        return self.mailbox.send(address, WatchDelivery(delivery.session_id, delivery.bodies))
+        message = WatchDelivery(delivery.session_id, delivery.bodies, delivery.is_crowded)
+        return self.mailbox.send(address, message)
 
 
 def build(setting: ActorContext) -> tuple[Actor, Sequence[Pollable]]:

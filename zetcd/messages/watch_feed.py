@@ -101,6 +101,14 @@ class WatchRead(Message, frozen=True, tag=372):
     budget_bytes: int
     #: Pairs of a session id and the number of response body bytes that its client has read since the last report.
     sessions: tuple[tuple[int, int], ...] = ()
+    #: Those of the sessions whose clients were slow to read these bytes.
+    slow_sessions: tuple[int, ...] = ()
+
+
+class WatchRoomWanted(Message, frozen=True, tag=391):
+    """watch → gateway: reports the size of the responses for which sessions that keep up lack room."""
+
+    body_bytes: int
 
 
 class WatchDelivery(Message, frozen=True, tag=193):
@@ -109,6 +117,8 @@ class WatchDelivery(Message, frozen=True, tag=193):
     session_id: int
     #: A list of (stream id, encoded response) pairs.
     bodies: tuple[tuple[int, bytes], ...]
+    #: Whether the budget for unread responses may have split a catch-up.
+    is_crowded: bool = False
 
 
 class WatchPositions(Message, frozen=True, tag=332):

@@ -13,6 +13,7 @@ from __future__ import annotations
 
 import ctypes
 import mmap
+import select
 import socket
 import struct
 from collections.abc import Iterator
@@ -49,6 +50,8 @@ class FloodGate:
         self._listeners: list[int] = []
         #: Whether a warning has already been logged for the current backlog.
         self._has_warned = False
+        #: Whether a connection may have inherited a minimum TTL, by completing its handshake at a closed gate.
+        self._may_be_inherited = False
 
     def record_read(self, count: int, limit: int) -> None:
         """Record that ``count`` frames were read. Reading fewer than ``limit`` means that the socket is drained."""
@@ -58,8 +61,26 @@ class FloodGate:
             if self.is_closed:
                 trim_heap()
                 self._set(is_closed=False)
-            return
-        before, self.frames = self.frames, self.frames + count
+        else:
+            self._count(count)
+        if self._may_be_inherited and not self.is_closed:
+            with suppress(OSError):
+                self._clear_inherited()
+
+    def _clear_inherited(self) -> None:
+        """Clear the minimum TTL of every connection. One that has not been accepted yet needs another call."""
+        poller = select.poll()
+        for descriptor in self._listeners:
+            poller.register(descriptor, select.POLLIN)
+        has_unaccepted = any(events & select.POLLIN for _, events in poller.poll(0))
+        for descriptor in _tcp_sockets(are_listening=False):
+            with suppress(OSError), _borrow_socket(descriptor) as connection:
+                _require_ttl(connection, 0)
+        self._may_be_inherited = has_unaccepted
+
+    def _count(self, count: int) -> None:
+        before = self.frames
+        self.frames += count
         if before // _STEP_FRAMES != self.frames // _STEP_FRAMES:
             # The measurement fails if the process is out of file descriptors, but in that case it cannot accept
             # connections anyway.
@@ -79,7 +100,7 @@ class FloodGate:
         code = ctypes.create_string_buffer(b"".join(struct.pack("HBBI", *it) for it in _DROP_SYN))
         program = struct.pack("HP", len(_DROP_SYN), ctypes.addressof(code))
         if is_closed:
-            self._listeners = list(_listeners())
+            self._listeners = list(_tcp_sockets(are_listening=True))
         option = _SO_ATTACH_FILTER if is_closed else _SO_DETACH_FILTER
         for descriptor in self._listeners:
             # A sandbox may support neither option.
@@ -88,6 +109,7 @@ class FloodGate:
                     listener.setsockopt(socket.SOL_SOCKET, option, program)
                 except OSError:
                     _require_ttl(listener, _TTL_MAX if is_closed else 0)
+                    self._may_be_inherited = True
         self.is_closed = is_closed
         if is_closed and not self._has_warned:
             self._has_warned = True
@@ -117,12 +139,12 @@ def _borrow_socket(descriptor: int) -> Iterator[socket.socket]:
         borrowed.detach()
 
 
-def _listeners() -> Iterator[int]:
-    """Yield the file descriptors of this process's listening TCP sockets."""
+def _tcp_sockets(*, are_listening: bool) -> Iterator[int]:
+    """Yield the file descriptors of this process's TCP listeners, or of its connections."""
     for path in Path("/proc/self/fd").iterdir():
         with suppress(OSError), _borrow_socket(int(path.name)) as each:
             is_tcp = each.family in (socket.AF_INET, socket.AF_INET6)
-            if is_tcp and each.getsockopt(socket.SOL_SOCKET, socket.SO_ACCEPTCONN):
+            if is_tcp and each.getsockopt(socket.SOL_SOCKET, socket.SO_ACCEPTCONN) == are_listening:
                 yield each.fileno()
 
 

@@ -91,7 +91,7 @@ from zetcd.messages.node import (
 from zetcd.messages.standby import HoldConfirmed, Phase, RoleChanged, StandbyRecord
 from zetcd.messages.state import GatewayActorState
 from zetcd.messages.top import GatewayTraffic, TopQuery, TopResult, TrafficQuery
-from zetcd.messages.watch_feed import WatchPositions
+from zetcd.messages.watch_feed import WatchPositions, WatchRoomWanted
 from zetcd.runtime.lmdb.backend import LmdbBackend
 from zetcd.runtime.mailbox import Address, Mailbox
 
@@ -104,6 +104,7 @@ _Inbox = (
     | StepAside
     | SyncStall
     | WatchPositions
+    | WatchRoomWanted
     | ClockOffset
     | MemberTable
     | RoleChanged
@@ -330,6 +331,7 @@ class GatewayActor(Actor, Generic[G]):
                 StoreReplaced: timed(self._on_store_replaced),
                 SyncStall: plain(self._on_sync_stall),
                 WatchPositions: plain(self._on_positions),
+                WatchRoomWanted: timed(self._on_room_wanted),
                 TrafficQuery: timed(self._on_traffic_query),
             }
         )
@@ -385,6 +387,9 @@ class GatewayActor(Actor, Generic[G]):
 
     def _on_positions(self, positions: WatchPositions) -> None:
         self._core.watches.record_positions(positions)
+
+    def _on_room_wanted(self, wanted: WatchRoomWanted, now: float) -> None:
+        self._core.watches.unread.make_room(wanted.body_bytes, now)
 
     def _on_repairing(self, repairing: Repairing, now: float) -> None:
         service = self._core.service

@@ -13,7 +13,7 @@ from typing import Final
 LEVELS: Final = 8
 #: From this level on, each session is limited to its share.
 CROWDED_LEVEL: Final = 2
-#: From this level on, the rest is reserved for sessions that have had an up-to-date watcher.
+#: From this level on, the rest is reserved for sessions that keep up.
 RESERVE_LEVEL: Final = 7
 #: Each session's share of a full budget, unless these shares would add more than a quarter to the budget.
 SHARE_BYTES_MIN: Final = 16 * 1024
@@ -40,16 +40,20 @@ class Budget:
     def level(self) -> int:
         return self.used_bytes * LEVELS // self.bytes_max if self.bytes_max else 0
 
+    def small_bytes(self, sessions_count: int) -> int:
+        """Return the size up to which a response is neither split nor held back because of other sessions."""
+        return self.bytes_max // 4 // max(1, sessions_count)
+
     def share_bytes(self, sessions_count: int) -> int:
         """Return how much each session may leave unread. This reaches its minimum when half of the budget is used."""
         if self.level() < CROWDED_LEVEL:
             return sys.maxsize
-        least = min(SHARE_BYTES_MIN, self.bytes_max // 4 // max(1, sessions_count))
+        least = min(SHARE_BYTES_MIN, self.small_bytes(sessions_count))
         return max(least, (self.bytes_max // 2 - self.used_bytes) // 16)
 
     def admits(self, size: int, unread_bytes: int, sessions_count: int, *, is_live: bool) -> bool:
         """Return whether a session may be sent ``size`` more bytes. One response may overdraw a share, if it fits."""
         left_bytes = self.share_bytes(sessions_count) - unread_bytes
         can_overdraw = self.level() < (LEVELS if is_live else RESERVE_LEVEL)
-        is_small = size <= self.bytes_max // 4 // max(1, sessions_count)
+        is_small = size <= self.small_bytes(sessions_count)
         return left_bytes > 0 and (can_overdraw or is_small)

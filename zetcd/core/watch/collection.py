@@ -50,11 +50,17 @@ def collect(hub: Hub, watcher: Watcher, chunks: tuple[Chunk, ...], bytes_max: in
     """Advance a watcher past ``chunks``, and send each response that fills up. Return False if one is blocked."""
     revisions_max = hub.options.sync_revisions_max
     bytes_max = bytes_max or hub.options.sync_bytes_max
+    overflow_bytes = bytes_max
+    small_bytes = watcher.stream.session.gateway.small_bytes()
+    if bytes_max <= small_bytes and not watcher.is_shortened:
+        # A small catch-up stays whole. If this one outgrows that size, `flush` starts it again with short responses.
+        overflow_bytes = hub.options.sync_bytes_max
+        bytes_max = min(small_bytes + 1, overflow_bytes)
     for chunk in chunks:
         held = watcher.collection
         would_overflow = held is not None and (
             held.revisions_count + chunk.revisions_count > revisions_max
-            or held.size + chunk.size > bytes_max
+            or held.size + chunk.size > overflow_bytes
         )
         if would_overflow and not flush(hub, watcher):
             return False
@@ -93,8 +99,10 @@ def flush(hub: Hub, watcher: Watcher) -> bool:
         return True
     # If the session's share has shrunk, the events are read again for shorter responses. A transfer cannot move back.
     can_move_back = stream.transfer is None or stream.transfer.watcher is not watcher
-    share_bytes = stream.session.gateway.share_bytes()
-    is_too_long = can_move_back and min(held.size, held.bytes_max) > share_bytes
+    gateway = stream.session.gateway
+    bytes_max = max(gateway.share_bytes(), gateway.small_bytes())
+    is_too_long = can_move_back and min(held.size, held.bytes_max) > bytes_max
+    watcher.is_shortened |= is_too_long
     if is_too_long or stream.is_mid_revision or not stream.has_credit(held.size):
         if is_too_long or hub.collected_bytes > hub.options.collected_bytes_max // 2:
             release(hub, watcher)

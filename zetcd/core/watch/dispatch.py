@@ -175,6 +175,7 @@ def _dispatch_span(
 ) -> None:
     withheld: list[tuple[Watcher, tuple[Chunk, ...], int, Revision]] = []
     for watcher in span.watchers:
+        watcher.stream.session.fan_out = len(span.watchers)
         chunks = composer.chunks(watcher)
         sent = hub.deliver(watcher, chunks)
         if sent < len(chunks) or composer.stopped_at:

@@ -269,6 +269,8 @@ class Hub:
             self.make_unsynced(watcher)
         else:
             watcher.state = WatcherState.SYNCED
+            watcher.is_shortened = False
+            watcher.stream.session.is_live = True
             self.synced.add(watcher)
 
     def must_catch_up(self, watcher: Watcher) -> bool:
@@ -329,7 +331,6 @@ class Hub:
     def deliver(self, watcher: Watcher, chunks: tuple[Chunk, ...]) -> int:
         """Send as many chunks as the stream can currently accept, and return the number sent."""
         stream = watcher.stream
-        stream.session.is_live = True
         for sent, chunk in enumerate(chunks):
             if not stream.can_send_events(chunk.size):
                 return sent

@@ -85,6 +85,7 @@ def handle_read(hub: Hub, gateway: GatewayState, message: WatchRead) -> None:
     for session_id, size in message.sessions:
         session = gateway.sessions.get(session_id)
         if session is not None:
+            session.is_slow = session_id in message.slow_sessions
             _free(hub, session, min(size, session.unread_bytes))
             if gateway.crowded_out:
                 for stream in session.streams.values():
@@ -123,6 +124,7 @@ def close_stream(hub: Hub, stream: Stream) -> None:
     del stream.session.streams[stream.stream_id]
     stream.session.gateway.waiting.pop(stream, None)
     stream.session.gateway.crowded_out.pop(stream, None)
+    stream.session.gateway.lacking.pop(stream, None)
 
 
 def remove_closed(hub: Hub) -> None:

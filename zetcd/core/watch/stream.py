@@ -13,7 +13,7 @@ from typing import TYPE_CHECKING, NamedTuple
 import msgspec
 
 from zetcd.common.scalars import Revision, WatchID
-from zetcd.core.watch.budget import Budget
+from zetcd.core.watch.budget import CROWDED_LEVEL, LEVELS, Budget
 from zetcd.core.watch.response import Chunk
 from zetcd.core.watch.watcher import Watcher
 from zetcd.messages.codec import encode
@@ -29,6 +29,7 @@ class Delivery(NamedTuple):
     gateway: int
     session_id: int
     bodies: tuple[tuple[int, bytes], ...]
+    is_crowded: bool = False
 
 
 class GatewayState:
@@ -39,10 +40,12 @@ class GatewayState:
         "crowded_out",
         "dirty",
         "free_bytes",
+        "lacking",
         "number",
         "paces_fragments",
         "sessions",
         "waiting",
+        "wanted_bytes",
     )
 
     def __init__(self, number: int) -> None:
@@ -61,6 +64,20 @@ class GatewayState:
         self.budget = Budget()
         #: Streams whose next response has to wait until their own client, or others, have read more.
         self.crowded_out: dict[Stream, None] = {}
+        #: Streams that keep up but were crowded out by others, and the size of the response that each still waits for.
+        self.lacking: dict[Stream, int] = {}
+        #: The sum of those sizes at the latest `measure_shortage`.
+        self.wanted_bytes = 0
+
+    def measure_shortage(self) -> int:
+        for stream in list(self.lacking):
+            if stream.session.is_slow or not (stream.victims or stream.unsynced):
+                del self.lacking[stream]
+        self.wanted_bytes = sum(self.lacking.values())
+        return self.wanted_bytes
+
+    def small_bytes(self) -> int:
+        return self.budget.small_bytes(len(self.sessions))
 
     def share_bytes(self) -> int:
         return self.budget.share_bytes(len(self.sessions))
@@ -72,8 +89,10 @@ class Session:
     __slots__ = (
         "_open_bytes",
         "_outbox",
+        "fan_out",
         "gateway",
         "is_live",
+        "is_slow",
         "session_id",
         "streams",
         "unread_bytes",
@@ -85,8 +104,12 @@ class Session:
         self.streams: dict[int, Stream] = {}
         #: The session's part of `Budget.used_bytes`.
         self.unread_bytes = 0
-        #: Whether there has been an event for one of the session's watchers while it was synced.
+        #: Whether one of the session's watchers has been synced.
         self.is_live = False
+        #: Whether the client was slow to read its latest responses. A session *keeps up* if it is live and not slow.
+        self.is_slow = False
+        #: The number of watchers on the range that had the session's latest live event.
+        self.fan_out = 1
         #: The deliveries built in this event loop iteration. New response bodies are appended to the last delivery.
         self._outbox: list[list[tuple[int, bytes]]] = []
         self._open_bytes = 0
@@ -112,7 +135,8 @@ class Session:
         """Remove and return the queued deliveries."""
         number, session_id = self.gateway.number, self.session_id
         outbox, self._outbox, self._open_bytes = self._outbox, [], 0
-        return [Delivery(number, session_id, tuple(bodies)) for bodies in outbox]
+        is_crowded = self.gateway.budget.level() >= CROWDED_LEVEL
+        return [Delivery(number, session_id, tuple(bodies), is_crowded) for bodies in outbox]
 
 
 class Stream:
@@ -193,8 +217,17 @@ class Stream:
             # The size of a transfer's responses is not known in advance.
             size = sys.maxsize
         count = len(gateway.sessions)
-        if gateway.budget.admits(size, session.unread_bytes, count, is_live=session.is_live):
+        keeps_up = session.is_live and not session.is_slow
+        reserve_bytes = gateway.budget.bytes_max // LEVELS
+        # The watchers of one range may all have stopped reading, so they get the reserve only if half of it is enough.
+        has_reserve = keeps_up and size * (session.fan_out - 1) < reserve_bytes // 2
+        has_turn = keeps_up or not gateway.wanted_bytes or size <= gateway.small_bytes()
+        if has_turn and gateway.budget.admits(
+            size, session.unread_bytes, count, is_live=has_reserve
+        ):
             return True
+        if keeps_up and session.unread_bytes < gateway.share_bytes():
+            gateway.lacking[self] = min(size, reserve_bytes)
         gateway.crowded_out[self] = None
         return False
 
@@ -263,6 +296,8 @@ class Stream:
         self.credit_messages -= len(bodies)
         self.credit_bytes -= size
         self.session.gateway.free_bytes -= size
+        if self.session.gateway.lacking:
+            self.session.gateway.lacking.pop(self, None)
 
 
 def is_complete_at(watcher: Watcher, revision: Revision) -> bool:

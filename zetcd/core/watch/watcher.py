@@ -100,6 +100,7 @@ class Watcher:
     __slots__ = (
         "collection",
         "had_events",
+        "is_shortened",
         "key_range",
         "next_revision",
         "pending",
@@ -135,6 +136,8 @@ class Watcher:
         self.progress_notify = request.progress_notify
         #: Whether the watcher has been sent any events since the last progress tick.
         self.had_events = False
+        #: Whether the current catch-up has proved too long for one response in a crowded `Budget`.
+        self.is_shortened = False
         #: Chunks that could not be sent, in order.
         self.pending: tuple[Chunk, ...] = ()
         self.pending_bytes = 0

@@ -1,4 +1,4 @@
-"""Finds out how much of their responses the clients have read, for the watch actor's `Budget`.
+"""Finds out how much the clients have read, for the watch actor's `Budget`, and drops slow ones.
 
 Asking costs a system call or a PING, so it begins only one level before the watch actor would hold anything back. The
 longer a client has read nothing, the less often it is asked.
@@ -7,10 +7,10 @@ longer a client has read nothing, the less often it is asked.
 from __future__ import annotations
 
 from collections import Counter
-from heapq import heappop, heappush
+from heapq import heappop, heappush, nlargest
 from typing import Final
 
-from zetcd.core.watch.budget import CROWDED_LEVEL, RESERVE_LEVEL, SHARE_BYTES_MIN, Budget
+from zetcd.core.watch.budget import CROWDED_LEVEL, LEVELS, RESERVE_LEVEL, SHARE_BYTES_MIN, Budget
 from zetcd.errors import ClientTooSlow
 from zetcd.gateway.transport.grpc.options import PAUSE_SECONDS_MAX
 from zetcd.gateway.watches.session import WatchSession
@@ -19,12 +19,25 @@ from zetcd.messages.watch_feed import WatchRead
 _CHECKS_PER_ITERATION_MAX: Final = 256
 _CHECK_SECONDS_MIN: Final = 0.001
 _CHECK_SECONDS_MAX: Final = 1.0
+#: A client's pace is measured for at least this long before the client can be dropped.
+_MEASURE_SECONDS: Final = 1.0
+#: A client is slow if it needs longer than this to read the responses that it holds.
+_DRAIN_SECONDS_MAX: Final = 2.0
+#: A client that took this long has lost its precedence. A short pause must not put it behind the stalled clients.
+_LATE_SECONDS: Final = 5.0
 
 
 class _Account:
     """The bytes that the watch actor counts for one session."""
 
-    __slots__ = ("changed_at", "counted_bytes", "session", "unread_bytes")
+    __slots__ = (
+        "changed_at",
+        "counted_bytes",
+        "drained_bytes",
+        "measured_from",
+        "session",
+        "unread_bytes",
+    )
 
     def __init__(self, session: WatchSession, now: float) -> None:
         self.session = session
@@ -32,6 +45,30 @@ class _Account:
         #: The latest value of `WatchSession.unread_bytes`, and when it was first seen.
         self.unread_bytes = 0
         self.changed_at = now
+        #: When the measurement of the client's pace began, and how much the client has read since.
+        self.measured_from = float("inf")
+        self.drained_bytes = 0
+
+    def update(self, now: float) -> int:
+        """Ask the session what is unread, and return the number of bytes that no longer count."""
+        unread_bytes = self.session.unread_bytes()
+        size = max(0, self.counted_bytes - unread_bytes)
+        self.drained_bytes += max(size, self.unread_bytes - unread_bytes)
+        if now < self.measured_from or self.drained_bytes >= self.counted_bytes:
+            self.measured_from = now
+            self.drained_bytes = 0
+        if unread_bytes != self.unread_bytes:
+            self.unread_bytes = unread_bytes
+            self.changed_at = now
+        self.counted_bytes -= size
+        return size
+
+    def drain_seconds(self, now: float) -> float:
+        """Estimate how long the client needs for its responses. Return 0 if it is too early or too little to tell."""
+        seconds = now - self.measured_from
+        if seconds < _MEASURE_SECONDS or self.counted_bytes <= SHARE_BYTES_MIN:
+            return 0.0
+        return seconds * self.counted_bytes / max(1, self.drained_bytes)
 
 
 class UnreadResponses:
@@ -68,23 +105,39 @@ class UnreadResponses:
     def check(self, now: float) -> WatchRead:
         """Check the sessions that are due, and return what their clients have read."""
         read: list[tuple[int, int]] = []
+        slow: list[int] = []
         for _ in range(_CHECKS_PER_ITERATION_MAX):
             if not self._checks or self._checks[0][0] > now:
                 break
-            session_id = heappop(self._checks)[1]
+            due_at, session_id = heappop(self._checks)
             account = self._accounts.get(session_id)
-            if account is not None and (size := self._settle(account, now)):
+            if account is None:
+                continue
+            # Checks pause while the budget is almost empty, and that time says nothing about the client.
+            is_late = due_at - account.measured_from > _LATE_SECONDS
+            if size := self._settle(account, now):
                 read.append((session_id, size))
-        return WatchRead(self.budget.bytes_max, tuple(read))
+                if is_late:
+                    slow.append(session_id)
+        return WatchRead(self.budget.bytes_max, tuple(read), tuple(slow))
+
+    def make_room(self, size: int, now: float) -> None:
+        """Drop slow clients, the slowest first, until ``size`` more bytes fit without the reserve."""
+        used_bytes_max = self.budget.bytes_max * RESERVE_LEVEL // LEVELS - size
+        ranked = [(each.drain_seconds(now), key) for key, each in self._accounts.items()]
+        for seconds, session_id in nlargest(_CHECKS_PER_ITERATION_MAX, ranked):
+            if seconds <= _DRAIN_SECONDS_MAX or self.budget.used_bytes <= used_bytes_max:
+                return
+            account = self._accounts.get(session_id)
+            if account is not None and account.session.unread_bytes():
+                self._refusals["slow-clients"] += 1
+                detail = f"the client needs over {_DRAIN_SECONDS_MAX:g} s for {account.counted_bytes} bytes of events"
+                account.session.shed(ClientTooSlow(f"{detail}, and other watchers lack room"))
 
     def _settle(self, account: _Account, now: float) -> int:
         """Return the number of bytes that a client has read since its last check, and schedule the next."""
         session = account.session
-        unread_bytes = session.unread_bytes()
-        if unread_bytes != account.unread_bytes:
-            account.unread_bytes, account.changed_at = unread_bytes, now
-        size = max(0, account.counted_bytes - unread_bytes)
-        account.counted_bytes -= size
+        size = account.update(now)
         self.budget.used_bytes -= size
         if not account.counted_bytes:
             self.remove(session.session_id)

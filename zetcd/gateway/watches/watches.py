@@ -430,13 +430,13 @@ class Watches:
             self._service.authorizer.reload()
         self._follow_permissions()
         try:
+            session.begin_delivery(is_crowded=delivery.is_crowded)
             self._deliver(session, delivery.bodies)
         except Exception as error:
             session.fail(self._service.defects.contain("a watch response", error))
 
     def _deliver(self, session: WatchSession, bodies: tuple[tuple[int, bytes], ...]) -> None:
         size, traffic = 0, self._service.traffic
-        session.begin_delivery()
         for stream_id, encoded in bodies:
             stream = session.streams.get(stream_id)
             if stream is None:

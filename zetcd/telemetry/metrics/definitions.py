@@ -148,6 +148,8 @@ _TABLE: Final = (
     _gauge("etcd_debugging_mvcc_watcher_total", "Number of active watchers."),
     _gauge("etcd_debugging_mvcc_watch_stream_total", "Number of open watch streams."),
     _gauge("etcd_debugging_mvcc_slow_watcher_total", "Number of watchers lagging behind the current revision."),
+    _gauge("zetcd_watch_budget_used_ratio",
+        "Used part of the fullest gateway's budget for unread watch responses, or 0 if there is no budget."),
     # snapshot
     _histogram("etcd_debugging_snap_save_total_duration_seconds", "Time taken to write a checkpoint.", _DISK),
     # supervisor

@@ -13,6 +13,7 @@ from tests.unit.gateway.transport.grpc.peer import data, message
 from zetcd.actors.stored_revisions import StoredRevisions
 from zetcd.core.auth.tokens import make_token
 from zetcd.core.watch import Hub, WatchOptions
+from zetcd.core.watch.room import RoomRequests
 from zetcd.gateway.auth.simple_tokens import SimpleTokens
 from zetcd.gateway.etcd.proto import rpc_pb2 as pb
 from zetcd.messages.client import ClientHello, FrameType, pack_frame
@@ -54,6 +55,7 @@ class WithHub:
         self.history = StoredRevisions()
         self.history.backend = self.backend
         self.hub = Hub(self.history, Random(1), WatchOptions())
+        self.room = RoomRequests(self.hub)
         self.hub.resynchronise()
         self.history.release()
         #: The largest number of messages sent to the watch actor in a single turn.
@@ -62,6 +64,7 @@ class WithHub:
     def restart_watch(self):
         self.to_watch.clear()
         self.hub = Hub(self.history, Random(1), WatchOptions())
+        self.room = RoomRequests(self.hub)
         self.restart(ActorRole.WATCH)
 
     def serve_watch(self) -> bool:
@@ -75,7 +78,11 @@ class WithHub:
         deliveries = self.hub.ready(self.now)
         self.history.release()
         for each in deliveries:
-            self.gateway.step_node(WatchDelivery(each.session_id, each.bodies), self.now)
+            self.gateway.step_node(
+                WatchDelivery(each.session_id, each.bodies, each.is_crowded), self.now
+            )
+        for _, wanted in self.room.take(self.now):
+            self.gateway.watches.unread.make_room(wanted.body_bytes, self.now)
         return bool(messages or deliveries)
 
     def run(self, *, has_quorum=True):
