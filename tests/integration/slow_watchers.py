@@ -5,6 +5,7 @@ from __future__ import annotations
 import json
 import selectors
 import socket
+from base64 import b64encode
 from collections.abc import Sequence
 from urllib.parse import urlsplit
 
@@ -19,9 +20,10 @@ KEY = b"a"
 
 
 class SocketWatcher:
-    """Watches `KEY`, and records the revisions of its events."""
+    """Watches a key, and records the revisions of its events."""
 
-    def __init__(self, url: str, start_revision: int) -> None:
+    def __init__(self, url: str, start_revision: int, key: bytes = KEY) -> None:
+        self.key = key
         self.socket = socket.socket()
         # With loopback's usual sizes, the kernel would buffer megabytes for each connection.
         self.socket.setsockopt(socket.SOL_SOCKET, socket.SO_RCVBUF, 16 * 1024)
@@ -51,7 +53,9 @@ class SocketWatcher:
 class GrpcWatcher(SocketWatcher):
     def begin(self, start_revision):
         self.body = bytearray()
-        request = pb.WatchRequest(create_request={"key": KEY, "start_revision": start_revision})
+        request = pb.WatchRequest(
+            create_request={"key": self.key, "start_revision": start_revision}
+        )
         self.socket.sendall(
             frames.PREFACE
             + frames.pack_settings({frames.SETTINGS_INITIAL_WINDOW_SIZE: 1 << 30})
@@ -76,7 +80,14 @@ class GrpcWatcher(SocketWatcher):
 class JsonWatcher(SocketWatcher):
     def begin(self, start_revision):
         self.line = bytearray()
-        body = json.dumps({"create_request": {"key": "YQ==", "start_revision": start_revision}})
+        body = json.dumps(
+            {
+                "create_request": {
+                    "key": b64encode(self.key).decode(),
+                    "start_revision": start_revision,
+                }
+            }
+        )
         head = f"POST /v3/watch HTTP/1.1\r\nHost: localhost\r\nContent-Length: {len(body)}"
         self.socket.sendall(f"{head}\r\n\r\n{body}".encode())
 
@@ -104,7 +115,7 @@ class NativeWatcher(SocketWatcher):
             self.buffer += received
         del self.buffer[:64]
         self.send(FrameType.HELLO, 0, encode(ClientHello()))
-        self.send(FrameType.WATCH, 1, encode(WatchCreateRequest(1, KEY, b"", start_revision)))
+        self.send(FrameType.WATCH, 1, encode(WatchCreateRequest(1, self.key, b"", start_revision)))
 
     def send(self, kind, request_id, body=b""):
         frame = pack_frame(kind, request_id, body)

@@ -18,6 +18,7 @@ import pytest
 from tests.integration.checkpointing import fact, frequent
 from tests.integration.cluster import PATIENCE_SECONDS, Cluster, Node, wait_until
 from tests.integration.devices import DeviceCluster, member_device, require_devices
+from tests.integration.memory_limits import Cgroup, place, under_limit
 from tests.integration.slow_watchers import KEY, GrpcWatcher, JsonWatcher, NativeWatcher, read_all
 from tests.integration.stores import store_home
 from tests.moving_store import moving_store
@@ -32,10 +33,6 @@ from zetcd.runtime.lmdb.memory_directory import default_bases
 from zetcd.setup.install import print_memory_budget
 
 pytestmark = [pytest.mark.integration, pytest.mark.timeout(300)]
-
-
-def place(node: Node) -> str:
-    return node.actor("apply-0").facts.get("store", "")
 
 
 def client_of(node: Node) -> Client:
@@ -59,54 +56,6 @@ def assert_filled(client: Client, count: int) -> None:
 def findings(node: Node) -> list[str]:
     status = node.status()
     return [each.code for each in status.verdict.findings] if status else []
-
-
-class Cgroup:
-    """A memory cgroup that is nested under the test process's cgroup."""
-
-    def __init__(self) -> None:
-        lines = [each.split(":", 2) for each in Path("/proc/self/cgroup").read_text().splitlines()]
-        own = {controller: name for _, controller, name in lines}
-        controller = "memory" if "memory" in own else ""
-        self.path = Path(f"/sys/fs/cgroup/{controller}{own[controller]}/zetcd-test-{os.getpid()}")
-        self._limit = self.path / ("memory.limit_in_bytes" if controller else "memory.max")
-        self._events = self.path / ("memory.oom_control" if controller else "memory.events")
-
-    def limit(self, size: int) -> None:
-        self._limit.write_text(str(size))
-
-    def add(self, pid: int) -> None:
-        (self.path / "cgroup.procs").write_text(str(pid))
-
-    def try_removal(self) -> bool:
-        with contextlib.suppress(OSError):
-            self.path.rmdir()
-        return not self.path.exists()
-
-    def has_killed(self) -> bool:
-        return "oom_kill 0" not in self._events.read_text()
-
-
-@contextlib.contextmanager
-def under_limit(cluster: Cluster, limit_bytes: int) -> Iterator[tuple[Node, Cgroup]]:
-    """Run a cluster whose first member is under a memory limit."""
-    (node, *others), group = cluster.nodes, Cgroup()
-    with contextlib.ExitStack() as stack:
-        try:
-            group.path.mkdir()
-            stack.callback(wait_until, group.try_removal, "the cgroup is empty")
-            group.limit(limit_bytes)
-        except OSError:
-            pytest.skip("this system delegates no memory cgroup")
-        finally:
-            stack.push(cluster)
-        node.start()
-        group.add(node.process.pid)
-        for other in others:
-            other.start()
-        wait_until(lambda: node.is_serving() and place(node) == "memory", "it serves from memory")
-        node.wait_settled()
-        yield node, group
 
 
 @pytest.fixture
@@ -322,6 +271,34 @@ def test_the_minimum_of_memory_holds_while_watchers_do_not_read(tmp_path: Path) 
         # The last watchers pass all the others. Those in the middle have waited, and have lost nothing.
         read_all(watchers[-3:], revisions)
         read_all(watchers[:-3:50], revisions)
+        assert node.actors() == before
+        assert not group.has_killed()
+
+
+@pytest.mark.parametrize("kind", [GrpcWatcher, NativeWatcher])
+def test_stalled_watchers_give_way_and_resume_without_a_gap(tmp_path: Path, kind) -> None:
+    cluster = Cluster(tmp_path, 1, '[gateway]\nping-interval = "60s"')
+    with under_limit(cluster, 512 * MIB) as (node, group), contextlib.ExitStack() as stack:
+        before = node.actors()
+        url = node.endpoint if kind is NativeWatcher else f"http://{node.host}:{node.client_port}"
+        client = stack.enter_context(client_of(node))
+        revisions = [client.put(KEY, b"").header.revision]
+        watchers = [kind(url, revisions[0]) for _ in range(500)]
+        for each in watchers:
+            stack.enter_context(each.socket)
+        read_all(watchers, revisions)
+        wait_until(lambda: int(node.actor("watch-0").facts["streams"]) == 500, "all are reported")
+        # A copy for each watcher would exceed the limit, so dropping a client must really free its memory.
+        revisions.append(client.put(KEY, bytes(MIB)).header.revision)
+        wait_until(lambda: int(node.actor("watch-0").facts["streams"]) < 100, "most are dropped")
+        with pytest.raises(ConnectionResetError):
+            read_all(watchers[:1], revisions)
+        revisions.append(client.put(KEY, b"").header.revision)
+        for each in watchers:
+            each.socket.close()
+        resumed = kind(url, watchers[0].revisions[-1] + 1)
+        with resumed.socket:
+            read_all([resumed], revisions[1:])
         assert node.actors() == before
         assert not group.has_killed()
 

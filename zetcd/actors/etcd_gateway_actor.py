@@ -36,7 +36,7 @@ from zetcd.errors import InvariantViolation
 from zetcd.gateway.etcd import EtcdGateway
 from zetcd.gateway.etcd.gateway import message_bytes_max, transport_options
 from zetcd.gateway.pending import Credentials
-from zetcd.gateway.transport.full_socket import unsent_bytes
+from zetcd.gateway.transport.full_socket import discard, unsent_bytes
 from zetcd.gateway.transport.grpc import TransportOptions
 from zetcd.gateway.transport.grpc.connection import connection_of
 from zetcd.gateway.transport.grpc.options import UNLIMITED_STREAMS
@@ -111,7 +111,7 @@ class EtcdGatewayActor(GatewayActor[EtcdGateway]):
 
     def disconnect(self, token: int) -> None:
         if (found := self._socket_of(token)) is not None:
-            found.abort()
+            discard(found)
 
     def _socket_of(self, token: int) -> asyncio.Transport | None:
         if token >= HTTP_TOKENS:

@@ -187,7 +187,7 @@ def build(setting: ActorContext) -> tuple[Actor, Sequence[Pollable]]:
             raise PortInUse(f"listen-native-client-urls {' or '.join(urls)}") from error
         raise
     options = gateway_options(config, address, mailbox.incarnation, Memory().limit_bytes())
-    core = NativeGateway(options, setting.clock.now())
+    core = NativeGateway(options, setting.clock.now(), disconnect=socket.connections.disconnect)
     doors = [] if socket.zap_handler is None else [socket.zap_handler]
     return NativeGatewayActor(setting, core, socket, keys), [socket, socket.connections, *doors]
 

@@ -187,7 +187,7 @@ class ZmqClientSocket:
             return self._receive_with_owners(self.zap_handler, limit)
         messages = receive_routed(self._socket, limit, _HELLO_KIND)
         self.connections.read_events(is_drained=len(messages) < limit)
-        if len(messages) == limit or self._gate.frames:
+        if len(messages) == limit or self._gate.is_active:
             self._gate.record_read(len(messages), limit)
         return [
             ClientFrame(parts[0], parts[1]) if len(parts) == 2 else self._from_multipart(parts)
@@ -215,7 +215,7 @@ class ZmqClientSocket:
             if messages[-1][1].more:
                 self._discard_rest()
         self.connections.read_events(is_drained=len(messages) < limit)
-        if len(messages) == limit or self._gate.frames:
+        if len(messages) == limit or self._gate.is_active:
             self._gate.record_read(len(messages), limit)
         received = [self._with_owner(door, routing_id, part) for routing_id, part in messages]
         return [each for each in received if each is not None]

@@ -53,6 +53,11 @@ class FloodGate:
         #: Whether a connection may have inherited a minimum TTL, by completing its handshake at a closed gate.
         self._may_be_inherited = False
 
+    @property
+    def is_active(self) -> bool:
+        """Whether `record_read` must also be called for a read that drains the socket."""
+        return self.frames > 0 or self._may_be_inherited
+
     def record_read(self, count: int, limit: int) -> None:
         """Record that ``count`` frames were read. Reading fewer than ``limit`` means that the socket is drained."""
         if count < limit:

@@ -10,6 +10,8 @@ from __future__ import annotations
 import struct
 import uuid
 from collections.abc import Callable
+from contextlib import suppress
+from socket import AF_INET, SHUT_RDWR, SO_LINGER, SOCK_STREAM, SOL_SOCKET, fromfd
 from typing import Final
 
 import zmq
@@ -70,6 +72,16 @@ class Connections:
     def record_hello(self, routing_id: bytes, descriptor: int) -> None:
         """Record the connection on which a HELLO arrived."""
         self._by_descriptor.setdefault(descriptor, set()).add(routing_id)
+
+    def disconnect(self, routing_id: bytes) -> None:
+        """Reset a client's connection. Nothing else makes ZeroMQ and the kernel discard its queued output."""
+        for descriptor in [key for key, ids in self._by_descriptor.items() if routing_id in ids]:
+            with suppress(OSError), fromfd(descriptor, AF_INET, SOCK_STREAM) as duplicate:
+                # ZeroMQ reports a disconnection before the descriptor can be reused.
+                self.read_events(is_drained=False)
+                if descriptor in self._by_descriptor:
+                    duplicate.setsockopt(SOL_SOCKET, SO_LINGER, struct.pack("ii", 1, 0))
+                    duplicate.shutdown(SHUT_RDWR)
 
     def take_closed(self) -> list[bytes]:
         """Remove and return the routing ids of closed connections that have no unread messages."""

@@ -3,22 +3,18 @@
 from __future__ import annotations
 
 import json
-import os
 import re
 import shutil
-import subprocess
 import tempfile
-from contextlib import closing, contextmanager, suppress
 from pathlib import Path
 
 import pytest
 
-from bench.systems.apiserver import ALONE, Connection, Refusal, signing_key
 from tests.integration import sites
 from tests.integration.cluster import wait_until
+from tests.integration.etcd_api.apiserver import APISERVER, running_apiserver
 from tests.integration.etcd_api.patroni import LEADS, NEEDS_PATRONI, patroni_in
 from tests.manual.blocks import DOCS, chapters
-from tests.ports import free_ports
 from zetcd.errors import Compacted
 
 pytestmark = [
@@ -29,7 +25,6 @@ pytestmark = [
 ]
 site = sites.site
 PAGE = (DOCS / "access.md").read_text()
-APISERVER = Path(os.environ.get("APISERVER", DOCS.parent / "build/apiserver/bin/kube-apiserver"))
 
 
 def recipe(site, title, language, directory):
@@ -62,33 +57,6 @@ def test_patroni_keeps_its_lock_while_its_tokens_expire(site, tmp_path):
             assert root.get(b"/service/test/leader").kvs[0].value == b"db1"
             assert log.read_text().count("Trying to authenticate") > 2
             assert "demot" not in log.read_text().lower()
-
-
-@contextmanager
-def running_apiserver(flags):
-    """Start an apiserver, and yield a connection to it once it is ready."""
-    (port,) = free_ports(1)
-    Path("tokens").write_text("token,test,1,system:masters\n")
-    Path("signing.key").write_bytes(signing_key())
-    own = f"--secure-port={port} --cert-dir=. --token-auth-file=tokens"
-    own += " --service-account-key-file=signing.key --service-account-signing-key-file=signing.key"
-
-    def connected():
-        return closing(Connection(port, Path("apiserver.crt"), "token"))
-
-    def is_ready():
-        assert process.poll() is None
-        with suppress(OSError, Refusal), connected() as connection:
-            return connection.request("/readyz")
-
-    command = [APISERVER, *ALONE, *own.split(), *flags.split()]
-    with Path("apiserver.log").open("w") as log, subprocess.Popen(command, stderr=log) as process:
-        try:
-            wait_until(is_ready, "the apiserver is ready", 400)
-            with connected() as connection:
-                yield connection
-        finally:
-            process.kill()
 
 
 def assert_stores_and_compacts(site, flags):

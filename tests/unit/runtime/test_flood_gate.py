@@ -59,3 +59,28 @@ def test_growth_is_no_flood_if_the_socket_was_empty_meanwhile():
         gate.record_read(1, FULL)
         gate.record_read(FULL, FULL)
         assert not gate.is_closed
+
+
+@pytest.mark.parametrize("is_accepted_late", [False, True])
+def test_a_handshake_that_ends_at_a_closed_gate_works_once_it_opens(monkeypatch, is_accepted_late):
+    # An unknown option fails as the filter does on a kernel that refuses it.
+    monkeypatch.setattr("zetcd.runtime.flood_gate._SO_ATTACH_FILTER", 9_999)
+    gate = FloodGate(16 * MIB)
+    with socket.create_server(("127.0.0.1", 0)) as listener, socket.socket() as client:
+        # The listener completes the handshake only when the first byte arrives.
+        listener.setsockopt(socket.IPPROTO_TCP, socket.TCP_DEFER_ACCEPT, 60)
+        client.connect(listener.getsockname())
+        gate.record_read(FULL, FULL)
+        with grown(64 * MIB):
+            gate.record_read(FULL, FULL)
+        assert gate.is_closed
+        client.sendall(b"x")
+        assert select.select([listener], [], [], 60)[0]
+        if is_accepted_late:
+            gate.record_read(0, FULL)
+        with listener.accept()[0] as accepted:
+            assert gate.is_active
+            gate.record_read(0, FULL)
+            accepted.settimeout(20)
+            client.sendall(b"y")
+            assert accepted.recv(1) + accepted.recv(1) == b"xy"

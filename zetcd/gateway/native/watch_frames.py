@@ -11,6 +11,7 @@ from collections.abc import Callable
 from typing import Final
 
 from zetcd.common.scalars import WatchID
+from zetcd.core.watch.budget import SHARE_BYTES_MIN
 from zetcd.errors import BadFrame, ClientTooSlow, NoLeader, ZetcdError
 from zetcd.gateway.checks import check_request
 from zetcd.gateway.native.replies import error_frame
@@ -37,6 +38,8 @@ WATCH_PING: Final = 1
 
 #: A callback that closes a session and sends the reason to the client.
 CloseSession = Callable[[Session, str], None]
+#: A callback that resets the connection with the given routing id.
+Disconnect = Callable[[bytes], None]
 
 
 class _Client(WatchSession):
@@ -73,6 +76,13 @@ class _Client(WatchSession):
         self._unread_bytes -= self._pinged_bytes
         self._pinged_bytes = 0
 
+    def holds_budget(self) -> bool:
+        return self._pinged_bytes > 0 and self._unread_bytes > SHARE_BYTES_MIN
+
+    def shed(self, error: ZetcdError) -> None:
+        self._owner.discard_unread(self.session)
+        self.fail(error)
+
     def refuse(self, stream: Stream, error: ZetcdError) -> bool:
         """Close the stream because one of its requests was rejected."""
         self._owner.end_stream(self.session, stream.stream_id, error)
@@ -96,7 +106,10 @@ class _Client(WatchSession):
 class WatchFrames:
     """Manages the watch streams for all of a native gateway's sessions."""
 
-    def __init__(self, watches: Watches, close_session: CloseSession) -> None:
+    def __init__(
+        self, watches: Watches, close_session: CloseSession, disconnect: Disconnect | None = None
+    ) -> None:
+        self._disconnect = disconnect
         self._watches = watches
         self.close_session = close_session
         #: Clients that have used a watch stream, keyed by session id.
@@ -122,6 +135,12 @@ class WatchFrames:
             self._watches.send_positions(client)
             if client.frames:
                 self._take_client_frames(client, frames)
+
+    def discard_unread(self, session: Session) -> None:
+        """Free the memory of a stalled session before it is closed, because the budget will hand it out again."""
+        client = self._clients.get(session.session_id)
+        if client is not None and client.holds_budget() and self._disconnect is not None:
+            self._disconnect(session.routing_id)
 
     def session_closed(self, session: Session) -> None:
         """Remove the session's streams from both the gateway and the watch actor."""

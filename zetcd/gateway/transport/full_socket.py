@@ -8,9 +8,12 @@ from __future__ import annotations
 
 import asyncio
 import fcntl
+import struct
 import sys
 import termios
 from collections.abc import Callable
+from contextlib import suppress
+from socket import SO_LINGER, SOL_SOCKET
 from typing import Final
 
 from zetcd.gateway.transport.stream_requests import StreamSocket
@@ -89,6 +92,16 @@ def unsent_bytes(socket: asyncio.Transport) -> int:
     """Return the size of a socket's unsent output. The kernel's part counts toward a memory limit too."""
     size = _queued_bytes(socket, _SIOCOUTQNSD)
     return size + socket.queued_bytes() if isinstance(socket, StreamSocket) else size
+
+
+def discard(socket: asyncio.Transport) -> None:
+    """Abort a socket. A reset also frees the kernel's buffer, which would outlive an ordinary close by minutes."""
+    if not isinstance(socket, StreamSocket):
+        with suppress(AttributeError, OSError):
+            socket.get_extra_info("socket").setsockopt(
+                SOL_SOCKET, SO_LINGER, struct.pack("ii", 1, 0)
+            )
+    socket.abort()
 
 
 def _queued_bytes(socket: asyncio.Transport, request: int) -> int:

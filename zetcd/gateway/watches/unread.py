@@ -49,14 +49,17 @@ class _Account:
         self.measured_from = float("inf")
         self.drained_bytes = 0
 
+    def measure_from(self, now: float) -> None:
+        self.measured_from = now
+        self.drained_bytes = 0
+
     def update(self, now: float) -> int:
         """Ask the session what is unread, and return the number of bytes that no longer count."""
         unread_bytes = self.session.unread_bytes()
         size = max(0, self.counted_bytes - unread_bytes)
         self.drained_bytes += max(size, self.unread_bytes - unread_bytes)
         if now < self.measured_from or self.drained_bytes >= self.counted_bytes:
-            self.measured_from = now
-            self.drained_bytes = 0
+            self.measure_from(now)
         if unread_bytes != self.unread_bytes:
             self.unread_bytes = unread_bytes
             self.changed_at = now
@@ -113,8 +116,10 @@ class UnreadResponses:
             account = self._accounts.get(session_id)
             if account is None:
                 continue
-            # Checks pause while the budget is almost empty, and that time says nothing about the client.
-            is_late = due_at - account.measured_from > _LATE_SECONDS
+            if now - due_at > _MEASURE_SECONDS:
+                # Checks pause while the budget is almost empty, and that time says nothing about the client.
+                account.measure_from(now)
+            is_late = now - account.measured_from > _LATE_SECONDS
             if size := self._settle(account, now):
                 read.append((session_id, size))
                 if is_late:

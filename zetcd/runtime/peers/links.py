@@ -484,7 +484,7 @@ class ZmqPeerLinks(ZmqPeerSender):
             self._close_non_members(time.monotonic())
         frames: list[PeerFrame] = []
         messages = self.inlet.take(limit)
-        if len(messages) == limit or self._gate.frames:
+        if len(messages) == limit or self._gate.is_active:
             self._gate.record_read(len(messages), limit)
         for parts in messages:
             frame = self._check(parts)

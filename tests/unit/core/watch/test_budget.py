@@ -76,6 +76,15 @@ def test_stalled_catch_ups_leave_room_for_the_large_events_of_a_synced_watcher()
     assert (revisions(stage, READER), revisions(stage, 30)) == ([3], [])
 
 
+def test_the_stalled_watchers_of_one_range_do_not_take_the_reserve():
+    stage = stage_with(STALLED)
+    watch(stage, [READER], b"b")
+    for key in (b"a", b"b"):
+        stage.put(key, bytes(100_000))
+        stage.settle()
+    assert (revisions(stage, READER), revisions(stage, 30)) == ([3], [])
+
+
 def test_small_events_pass_a_full_budget_and_closed_sessions_free_it():
     stage = stage_with(STALLED)
     stage.put(b"a", bytes(100_000))

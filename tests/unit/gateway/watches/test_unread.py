@@ -2,8 +2,11 @@
 
 from __future__ import annotations
 
+import pytest
+
 from tests.unit.gateway.watches.stage import GrpcStage, NativeStage, create
 from zetcd.gateway.etcd.proto import rpc_pb2 as pb
+from zetcd.gateway.native.watch_frames import WATCH_PING
 from zetcd.gateway.transport.grpc.options import PAUSE_SECONDS_MAX
 from zetcd.messages.client import FrameType, pack_frame
 from zetcd.messages.kv import PutRequest
@@ -71,3 +74,66 @@ def test_a_stalled_stream_gives_way_without_its_connection():
     stage.run()
     assert (list(peer.resets()), peer.is_closed, stage.watchers_count) == ([1], False, 1)
     assert stage.gateway.waiting_bytes < 1_000
+
+
+def wait(stage, seconds):
+    for _ in range(4 * seconds):
+        stage.turn(0.25)
+        stage.run()
+
+
+def test_only_the_slowest_client_gives_way_and_only_to_a_watcher_that_keeps_up():
+    stage = with_budget(GrpcStage(), 1_000_000)
+    for key, size in ((b"less", 400_000), (b"more", 700_000)):
+        request = pb.WatchRequest(create_request={"key": key})
+        stage.begin(stage.peer(reads=False), "Watch/Watch", request, is_last=False)
+        stage.run()
+        stage.store([PutRequest(key, bytes(size))])
+    client = stage.client()
+    client.send(create())
+    wait(stage, 5)
+    assert stage.watchers_count == 3
+    stage.store([PUT])
+    wait(stage, 1)
+    assert [each.events for each in client.read()] == [(), (4,)]
+    assert [list(each.resets()) for each in stage.peers.values()] == [[], [1], []]
+
+
+@pytest.mark.parametrize(
+    ("checked", "unchecked", "is_slow"), [(1, 0, False), (7, 0, True), (1, 7, False)]
+)
+def test_a_client_is_slow_only_if_checks_found_it_late(checked, unchecked, is_slow):
+    stage = with_budget(NativeStage(), 200_000)
+    client = stage.client()
+    client.send(create(start_revision=2))
+    stage.store([PUT])
+    for _ in range(checked):
+        stage.gateway.step_client(client.id, pack_frame(FrameType.PING, 0), stage.now)
+        wait(stage, 1)
+    stage.turn(unchecked)
+    stage.gateway.step_client(client.id, pack_frame(FrameType.PONG, WATCH_PING), stage.now)
+    wait(stage, 2)
+    (session,) = stage.hub.gateway(0).sessions.values()
+    assert (session.unread_bytes, session.is_slow) == (0, is_slow)
+
+
+def catch_up_in_a_crowd(value_bytes):
+    stage = with_budget(GrpcStage(), 200_000)
+    stalled_call(stage)
+    stage.store([PutRequest(b"b", bytes(value_bytes))] * 100)
+    client = stage.client()
+    client.send(create(b"b", start_revision=2))
+    wait(stage, 2)
+    responses = client.read()[1:]
+    assert [event for each in responses for event in each.events] == list(range(3, 103))
+    return responses
+
+
+def test_a_small_catch_up_stays_whole_beside_a_stalled_client():
+    assert len(catch_up_in_a_crowd(200)) == 1
+
+
+def test_no_header_skips_an_event_where_the_budget_splits_a_catch_up():
+    responses = catch_up_in_a_crowd(1_000)
+    assert len(responses) > 1
+    assert all(each.revision == each.events[-1] for each in responses)

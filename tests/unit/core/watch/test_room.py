@@ -1,0 +1,50 @@
+"""Tests when the hub asks a gateway for room, and who gets that room."""
+
+from __future__ import annotations
+
+from tests.unit.core.watch.stage import Stage
+from zetcd.core.watch.room import RoomRequests
+from zetcd.messages.watch import WatchCancelRequest, WatchCreateRequest
+from zetcd.messages.watch_feed import WatchRead
+
+SIZE = 100_000
+
+
+def crowded(slow=()):
+    """Return a stage in which session 1 holds the whole budget, and sessions 2 and 3 wait."""
+    stage = Stage()
+    stage.hub.step(WatchRead(SIZE))
+    for each in (1, 2, 3):
+        stage.say(WatchCreateRequest(1, b"a"), session_id=each)
+    stage.hub.step(WatchRead(SIZE, tuple((each, SIZE) for each in slow), slow))
+    stage.put(b"a", bytes(SIZE))
+    stage.settle()
+    return stage, RoomRequests(stage.hub)
+
+
+def read(stage, session):
+    stage.hub.step(WatchRead(SIZE, ((session, 2 * SIZE),)))
+    stage.settle()
+    return [key[1] for key, response in stage.fresh if response.events]
+
+
+def test_room_is_requested_only_while_a_shortage_stands_still():
+    stage, room = crowded()
+    assert [len(room.take(now)) for now in (0, 1)] == [0, 1]
+    read(stage, 1)
+    assert [len(room.take(now)) for now in (2, 3)] == [0, 1]
+    stage.say(WatchCancelRequest(1, 0), session_id=3)
+    assert (room.take(4), room.due_at()) == ([], float("inf"))
+
+
+def test_no_room_is_requested_for_slow_sessions():
+    _, room = crowded(slow=(2, 3))
+    assert room.take(0) == room.take(1) == []
+
+
+def test_a_slow_session_is_served_after_one_that_keeps_up():
+    stage, room = crowded(slow=(2,))
+    room.take(0)
+    assert read(stage, 1) == read(stage, 3) == [1, 3]
+    room.take(1)
+    assert read(stage, 3) == [1, 3, 2]
