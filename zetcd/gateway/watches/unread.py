@@ -21,10 +21,9 @@ _CHECK_SECONDS_MIN: Final = 0.001
 _CHECK_SECONDS_MAX: Final = 1.0
 #: A client's pace is measured for at least this long before the client can be dropped.
 _MEASURE_SECONDS: Final = 1.0
-#: A client is slow if it needs longer than this to read the responses that it holds.
-_DRAIN_SECONDS_MAX: Final = 2.0
-#: A client that took this long has lost its precedence. A short pause must not put it behind the stalled clients.
-_LATE_SECONDS: Final = 5.0
+#: A client is slow if it needs longer than this to read the responses that it holds. With a shorter time, healthy
+#: clients that share a busy machine or link would displace each other.
+_DRAIN_SECONDS_MAX: Final = 5.0
 
 
 class _Account:
@@ -119,7 +118,7 @@ class UnreadResponses:
             if now - due_at > _MEASURE_SECONDS:
                 # Checks pause while the budget is almost empty, and that time says nothing about the client.
                 account.measure_from(now)
-            is_late = now - account.measured_from > _LATE_SECONDS
+            is_late = now - account.measured_from > _DRAIN_SECONDS_MAX
             if size := self._settle(account, now):
                 read.append((session_id, size))
                 if is_late:
@@ -130,8 +129,12 @@ class UnreadResponses:
         """Drop slow clients, the slowest first, until ``size`` more bytes fit without the reserve."""
         used_bytes_max = self.budget.bytes_max * RESERVE_LEVEL // LEVELS - size
         ranked = [(each.drain_seconds(now), key) for key, each in self._accounts.items()]
-        for seconds, session_id in nlargest(_CHECKS_PER_ITERATION_MAX, ranked):
-            if seconds <= _DRAIN_SECONDS_MAX or self.budget.used_bytes <= used_bytes_max:
+        slow = [(seconds, key) for seconds, key in ranked if seconds > _DRAIN_SECONDS_MAX]
+        if sum([self._accounts[key].counted_bytes for _, key in slow]) < self.budget.bytes_max // 4:
+            # Readers hold the rest and will soon return it. In a busy crowd, a few always look slow.
+            return
+        for _, session_id in nlargest(_CHECKS_PER_ITERATION_MAX, slow):
+            if self.budget.used_bytes <= used_bytes_max:
                 return
             account = self._accounts.get(session_id)
             if account is not None and account.session.unread_bytes():

@@ -117,6 +117,14 @@ def test_a_client_is_slow_only_if_checks_found_it_late(checked, unchecked, is_sl
     assert (session.unread_bytes, session.is_slow) == (0, is_slow)
 
 
+def test_a_slow_client_that_holds_little_of_the_budget_is_not_dropped():
+    stage = with_budget(GrpcStage(), 600_000)
+    stalled_call(stage)
+    wait(stage, 6)
+    stage.gateway.watches.unread.make_room(600_000, stage.now)
+    assert stage.watchers_count == 1
+
+
 def catch_up_in_a_crowd(value_bytes):
     stage = with_budget(GrpcStage(), 200_000)
     stalled_call(stage)
