@@ -12,14 +12,26 @@ from zetcd.errors import Canceled
 class AsyncBackground:
     """A task that can be stopped."""
 
-    def __init__(self, name: str, loop: Callable[[], Coroutine[None, None, None]]) -> None:
+    def __init__(
+        self,
+        name: str,
+        loop: Callable[[], Coroutine[None, None, None]],
+        on_end: Callable[[], None] = lambda: None,
+    ) -> None:
+        """Prepare to run ``loop``. However it ends, ``on_end`` is called afterward."""
         self._name = name
         self._loop = loop
+        self._on_end = on_end
         self.owner = OwnerProcess()
         self.is_stopped = False
 
     def start(self) -> None:
         self._task = asyncio.create_task(self._loop(), name=self._name)
+        self._task.add_done_callback(lambda _: self._on_end())
+
+    def call_later(self, seconds: float, callback: Callable[[], None]) -> None:
+        """Call ``callback`` after ``seconds``, even though the task has ended."""
+        self._task.get_loop().call_later(seconds, callback)
 
     def restart_in_child(self, prepare: Callable[[], Awaitable[None]]) -> None:
         """Raise `Canceled` after a fork, because the task belongs to the parent's event loop."""

@@ -18,7 +18,7 @@ from typing import TYPE_CHECKING, Final, Self, TypeVar, overload
 from zetcd.client.arguments import as_bytes
 from zetcd.client.async_background import AsyncBackground
 from zetcd.client.connection import Connection, backoff_delay
-from zetcd.client.log import logger
+from zetcd.client.log import logger, logging_failure
 from zetcd.client.requests import prefix_range
 from zetcd.common.scalars import Revision
 from zetcd.errors import NotConnected, ZetcdError
@@ -59,7 +59,9 @@ class AsyncPrefixCache(_AcceptsText, Mapping[bytes, bytes]):
         self._watch: AsyncWatch | None = None
         #: The connection that was used to list the prefix and open the watch.
         self._connection: Connection | None = None
-        self._background = AsyncBackground(f"the cache for {self._prefix!r}", self._keep_current)
+        self._background = AsyncBackground(
+            f"the cache for {self._prefix!r}", self._keep_current, self._end_watch
+        )
 
     async def __aenter__(self) -> Self:
         return self
@@ -154,7 +156,7 @@ class AsyncPrefixCache(_AcceptsText, Mapping[bytes, bytes]):
                 watch = self._watch or await self._connect()
                 failures = 0
                 await self._follow(watch)
-            except ZetcdError as error:
+            except Exception as error:  # noqa: BLE001 - any cause may pass
                 if not failures and self._should_run():
                     logger().warning("the cache of %r is disconnected: %s", self._prefix, error)
                 failures += 1
@@ -216,7 +218,8 @@ class AsyncPrefixCache(_AcceptsText, Mapping[bytes, bytes]):
     def _end_watch(self) -> None:
         watch, self._watch = self._watch, None
         if watch is not None:
-            watch.close()
+            with logging_failure("reconnect"):  # Closing a watch also services the connection.
+                watch.close()
 
 
 __all__ = ["AsyncPrefixCache"]

@@ -24,7 +24,7 @@ from zetcd.client.connection import SessionState
 from zetcd.client.requests import Request, Response
 from zetcd.client.transport import RECEIVE_FRAMES_MAX
 from zetcd.client.watch_stream import WatchStream
-from zetcd.errors import Canceled, InvalidArgument
+from zetcd.errors import Canceled, InvalidArgument, ZetcdError
 
 
 class WrongLoop(InvalidArgument, RuntimeError):
@@ -69,14 +69,16 @@ class AsyncClient(AsyncCalls):
         assert loop is not None
         call.waiter = future = loop.create_future()
         self._session.submit(call, now)
-        self._flush()
         try:
+            self._flush()
             return cast(Response, await future)
         except Canceled:
             if call.is_done:
                 raise
             raise closed_error((call,)) from None
-        except asyncio.CancelledError:
+        except ZetcdError:
+            raise
+        except (asyncio.CancelledError, Exception):
             self._session.cancel(call, time.monotonic())
             self._flush()
             raise
@@ -160,21 +162,24 @@ class AsyncClient(AsyncCalls):
         if session.state is SessionState.CLOSED:
             return
         connection = session.connection
-        if (connection.number if connection is not None else 0) != transport.number:
-            self._reconnect()
-        if session.outbox:
-            transport.send(session.outbox)
-            session.outbox.clear()
-            # Check for input, because sending may have consumed ZeroMQ's edge-triggered notification.
-            self._schedule_iteration()
-        if session.completed:
-            self._finish_calls()
-        if session.watches.woken:
-            for stream in session.watches.woken:
-                _wake(stream.waiter)
-            session.watches.woken.clear()
-        if session.wake_at < self._timer_at:
-            self._set_timer()
+        try:
+            if (connection.number if connection is not None else 0) != transport.number:
+                self._reconnect()
+            if session.outbox:
+                transport.send(session.outbox)
+                session.outbox.clear()
+                # Check for input, because sending may have consumed ZeroMQ's edge-triggered notification.
+                self._schedule_iteration()
+        finally:
+            # Calls must meet their deadlines even if no socket can be opened.
+            if session.completed:
+                self._finish_calls()
+            if session.watches.woken:
+                for stream in session.watches.woken:
+                    _wake(stream.waiter)
+                session.watches.woken.clear()
+            if session.wake_at < self._timer_at:
+                self._set_timer()
 
     def _finish_calls(self) -> None:
         for call in self._session.completed:
@@ -219,7 +224,11 @@ class AsyncClient(AsyncCalls):
     def _on_timer(self) -> None:
         self._timer = None
         self._timer_at = float("inf")
-        self._run_once()
+        try:
+            self._run_once()
+        except Exception:
+            self._flush()  # Without a new timer, no call would ever time out.
+            raise
 
 
 def _wake(waiter: object) -> None:

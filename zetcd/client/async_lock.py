@@ -21,7 +21,7 @@ from zetcd.client.async_clean_up import GracefulTask, clean_up, finish
 from zetcd.client.async_client import AsyncClient
 from zetcd.client.caller import Caller
 from zetcd.client.claims import CLEAN_UP_SECONDS, Claim, Claims, Holding, LeaseClock
-from zetcd.client.log import logger
+from zetcd.client.log import logger, logging_failure
 from zetcd.client.options import RENEW_RETRY_SECONDS, RENEW_SHARE
 from zetcd.client.recipe import Contender, Ownership
 from zetcd.common.scalars import LeaseID, Revision
@@ -50,8 +50,10 @@ class AsyncLeaseSession:
         self._clock = client._lease_clocks[lease_id] = LeaseClock(expiry)
         self._claims = Claims(self.lease_id, asyncio.Lock, self._clock, client._session.fence)
         self._is_closed = False
+        self._is_closing = False
         self._cleaner: asyncio.Task[None] | None = None
         self._task = asyncio.create_task(self._renew(), name=f"zetcd-lease-{lease_id:x}")
+        self._task.add_done_callback(self._await_expiry)
 
     @classmethod
     async def open(
@@ -90,6 +92,7 @@ class AsyncLeaseSession:
         if self._is_closed or self._clock.owner.is_parent:
             return
         self._clock.mark_lost()
+        self._is_closing = True
         self._task.cancel()
         if not self.lost.is_set():
             await clean_up(self._client, self._revoke)
@@ -104,7 +107,7 @@ class AsyncLeaseSession:
         """Stop renewing the lease without revoking it, so that it expires after its TTL."""
         if self._clock.owner.is_parent:
             return
-        self._is_closed = True
+        self._is_closing = self._is_closed = True
         tasks = [each for each in (self._task, self._cleaner) if each is not None]
         for task in tasks:
             task.cancel()
@@ -123,8 +126,19 @@ class AsyncLeaseSession:
                 pause = self.ttl * RENEW_SHARE
             except LeaseNotFound:
                 self._clock.mark_gone()
-            except ZetcdError:
+            except Exception as error:  # noqa: BLE001 - any cause may pass before the lease expires
+                logger().info("cannot renew lease %x: %s", self.lease_id, error)
                 pause = RENEW_RETRY_SECONDS
+        self._report_loss()
+
+    def _await_expiry(self, task: asyncio.Task[None]) -> None:
+        # A program that cancels all tasks is usually about to close the session or exit, which is not a loss.
+        if not self._is_closing:
+            task.get_loop().call_later(self._clock.seconds_left, self._report_loss)
+
+    def _report_loss(self) -> None:
+        if self._is_closing or self.lost.is_set():
+            return
         self._clock.mark_lost()
         logger().warning("lost lease %x and its locks", self.lease_id)
         self.lost.set()
@@ -140,10 +154,11 @@ class AsyncLeaseSession:
 
     async def _clean_up(self) -> None:
         while not self._clock.is_lost and not self._client.is_closed:
-            for claim in await self._client.run(self._claims.find_leftovers()):
-                if not claim.mutex.locked() and not claim.attempts_count:
-                    async with claim.mutex:
-                        await _try_clean_up(self._client.run(claim.clean_up()), claim)
+            with logging_failure("delete abandoned lock keys"):
+                for claim in await self._client.run(self._claims.find_leftovers()):
+                    if not claim.mutex.locked() and not claim.attempts_count:
+                        async with claim.mutex:
+                            await _try_clean_up(self._client.run(claim.clean_up()), claim)
             await asyncio.sleep(CLEAN_UP_SECONDS)
 
 

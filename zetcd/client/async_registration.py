@@ -52,7 +52,10 @@ class AsyncRegistration:
         #: The id of the current lease. It may change when a lost registration is restored.
         self.lease_id: LeaseID = 0
         self._clock = LeaseClock(0.0)
-        self._background = AsyncBackground(f"the registration of {self.key!r}", self._maintain)
+        self._is_loss_reported = False
+        self._background = AsyncBackground(
+            f"the registration of {self.key!r}", self._maintain, self._await_expiry
+        )
 
     async def __aenter__(self) -> Self:
         return self
@@ -123,9 +126,18 @@ class AsyncRegistration:
     async def _maintain(self) -> None:
         while self._should_run():
             await self._renew_until_lost()
-            self._report("lost", self._on_lost)
+            self._report_loss()
             await self._restore()
+            self._is_loss_reported = False
             self._report("restored", self._on_restored)
+
+    def _await_expiry(self) -> None:
+        if self._should_run() and not self._is_loss_reported:
+            self._background.call_later(self._clock.seconds_left, self._report_loss)
+
+    def _report_loss(self) -> None:
+        self._is_loss_reported = True
+        self._report("lost", self._on_lost)
 
     async def _renew_until_lost(self) -> None:
         pause = self._ttl * RENEW_SHARE
@@ -138,7 +150,8 @@ class AsyncRegistration:
                 pause = self._ttl * RENEW_SHARE
             except LeaseNotFound:
                 self._clock.mark_gone()
-            except ZetcdError:
+            except Exception as error:  # noqa: BLE001 - any cause may pass before the lease expires
+                logger().info("cannot renew the registration of %r: %s", self.key, error)
                 pause = RENEW_RETRY_SECONDS
 
     async def _renew(self) -> None:
@@ -163,7 +176,7 @@ class AsyncRegistration:
             try:
                 await self._register(None)
                 return
-            except ZetcdError as error:
+            except Exception as error:  # noqa: BLE001 - any cause may pass
                 logger().info("cannot register %r yet: %s", self.key, error)
             await self._background.pause(RENEW_RETRY_SECONDS)
 

@@ -12,10 +12,13 @@ from zetcd.client.log import logger
 class Background:
     """A daemon thread that supports cooperative shutdown."""
 
-    def __init__(self, name: str, loop: Callable[[], None]) -> None:
-        """Prepare to run ``loop``, which must return once `is_stopped` is true."""
+    def __init__(
+        self, name: str, loop: Callable[[], None], on_end: Callable[[], None] = lambda: None
+    ) -> None:
+        """Prepare to run ``loop``, which must return once `is_stopped` is true. However it ends, ``on_end`` follows."""
         self._name = name
         self._loop = loop
+        self._on_end = on_end
         self.owner = OwnerProcess()
         self.is_stopped = False
         # Import logging before starting the thread. If the process forked while the thread was importing it, the child
@@ -24,8 +27,20 @@ class Background:
 
     def start(self) -> None:
         self._stopping = threading.Event()
-        self._thread = threading.Thread(target=self._loop, name=self._name, daemon=True)
+        self._thread = threading.Thread(target=self._run, name=self._name, daemon=True)
         self._thread.start()
+
+    def _run(self) -> None:
+        try:
+            self._loop()
+        finally:
+            if not self.owner.is_parent:
+                self._on_end()
+
+    def call_later(self, seconds: float, callback: Callable[[], None]) -> None:
+        """Pause the background thread, and then call ``callback`` in it."""
+        self.pause(seconds)
+        callback()
 
     def restart_in_child(self, prepare: Callable[[], None]) -> None:
         """Call ``prepare`` and restart the loop in a forked child, since threads do not survive a fork."""

@@ -20,7 +20,7 @@ from typing import TYPE_CHECKING, Final, Self, TypeVar, overload
 from zetcd.client.arguments import as_bytes
 from zetcd.client.background import Background
 from zetcd.client.connection import Connection, backoff_delay
-from zetcd.client.log import logger
+from zetcd.client.log import logger, logging_failure
 from zetcd.client.requests import prefix_range
 from zetcd.common.scalars import Revision
 from zetcd.errors import NotConnected, ZetcdError
@@ -61,7 +61,9 @@ class PrefixCache(_AcceptsText, Mapping[bytes, bytes]):
         self._watch: Watch | None = None
         #: The connection that was used to list the prefix and open the watch.
         self._connection: Connection | None = None
-        self._background = Background(f"the cache for {self._prefix!r}", self._keep_current)
+        self._background = Background(
+            f"the cache for {self._prefix!r}", self._keep_current, self._end_watch
+        )
 
     def __enter__(self) -> Self:
         return self
@@ -156,7 +158,7 @@ class PrefixCache(_AcceptsText, Mapping[bytes, bytes]):
                 watch = self._watch or self._connect()
                 failures = 0
                 self._follow(watch)
-            except ZetcdError as error:
+            except Exception as error:  # noqa: BLE001 - any cause may pass
                 if not failures and self._should_run():
                     logger().warning("the cache of %r is disconnected: %s", self._prefix, error)
                 failures += 1
@@ -216,7 +218,8 @@ class PrefixCache(_AcceptsText, Mapping[bytes, bytes]):
     def _end_watch(self) -> None:
         watch, self._watch = self._watch, None
         if watch is not None:
-            watch.close()
+            with logging_failure("reconnect"):  # Closing a watch also services the connection.
+                watch.close()
 
 
 __all__ = ["PrefixCache"]

@@ -61,6 +61,11 @@ class LeaseClock:
             self._is_lost = True
         return self._is_lost
 
+    @property
+    def seconds_left(self) -> float:
+        """How long the lease remains valid without another renewal."""
+        return 0.0 if self.is_lost else self._expiry - time.monotonic()
+
     def renewed(self, expiry: float) -> None:
         """Extend the lease to ``expiry``, unless it has already been lost."""
         if not self.is_lost:

@@ -22,8 +22,8 @@ from zetcd.client.claims import CLEAN_UP_SECONDS, Claim, Claims, Holding, LeaseC
 from zetcd.client.clean_up import clean_up
 from zetcd.client.client import Client
 from zetcd.client.forks import wait_in_process
-from zetcd.client.log import logger
-from zetcd.client.options import RENEW_RETRY_SECONDS, RENEW_SHARE, ClientOptions
+from zetcd.client.log import logger, logging_failure
+from zetcd.client.options import RENEW_RETRY_SECONDS, RENEW_SHARE
 from zetcd.client.recipe import Contender, Ownership
 from zetcd.common.scalars import LeaseID, Revision
 from zetcd.errors import DeadlineExceeded, InvalidArgument, LeaseNotFound, ZetcdError
@@ -45,23 +45,25 @@ class _SecondClient:
         self._reuses_token = reuses_token
         self._timeout = timeout
         self._options = first._login_options
-        self._client = self._connect(self._options)
-
-    def _connect(self, options: ClientOptions) -> Client:
-        token = self._first._session._login.token if self._reuses_token else ""
-        return Client(options=options, timeout=self._timeout, token=token)
+        self._client: Client | None = None
+        # Read the key files now, because they may be gone by the first request.
+        with logging_failure("open a second connection"):
+            self.current()
 
     def current(self) -> Client:
-        """Return the secondary client, recreating it if the application has logged in again."""
+        """Return the secondary client, creating it if there is none or the application has logged in again."""
         options = self._first._login_options
-        if options is not self._options:
-            old, self._client = self._client, self._connect(options)
+        if self._client is None or options is not self._options:
+            token = self._first._session._login.token if self._reuses_token else ""
+            client = Client(options=options, timeout=self._timeout, token=token)
+            self.close()
+            self._client = client
             self._options = options
-            old.close()
         return self._client
 
     def close(self) -> None:
-        self._client.close()
+        if self._client is not None:
+            self._client.close()
 
 
 class LeaseSession:
@@ -96,7 +98,8 @@ class LeaseSession:
         self._clock = client._lease_clocks[self.lease_id] = LeaseClock(begun + self.ttl)
         self._claims = Claims(self.lease_id, threading.Lock, self._clock, client._session.fence)
         self._is_closed = False
-        self._cleaner: threading.Thread | None = None
+        #: Held from the moment that the cleanup thread starts, so that there is only one.
+        self._has_cleaner = threading.Lock()
         self._closing = threading.Event()
         self._thread = threading.Thread(
             target=self._renew, name=f"zetcd-lease-{self.lease_id:x}", daemon=True
@@ -144,22 +147,31 @@ class LeaseSession:
         # Reuse the token, because another login can take longer than the lease lasts.
         with contextlib.closing(_SecondClient(self._client, timeout, reuses_token=True)) as second:
             pause = self.ttl * RENEW_SHARE
-            while not wait_in_process(self._closing, pause):
-                begun = time.monotonic()
-                try:
-                    self._clock.check()
-                    renewal = second.current().keep_alive_once(self.lease_id)
-                    self._clock.renewed(begun + renewal.ttl)
-                    pause = self.ttl * RENEW_SHARE
-                except LeaseNotFound:
-                    self._clock.mark_gone()
-                except ZetcdError:
-                    pause = RENEW_RETRY_SECONDS
-                if self._clock.is_lost and not self._closing.is_set():
-                    self._mark_lost()
-                    return
+            try:
+                while not self._clock.is_lost and not wait_in_process(self._closing, pause):
+                    pause = self._renew_once(second)
+                    if self._claims.to_clean():
+                        self._start_cleaner()  # The process may have had no thread to spare earlier.
+            finally:
+                self._report_loss()
 
-    def _mark_lost(self) -> None:
+    def _renew_once(self, second: _SecondClient) -> float:
+        """Try to renew the lease, and return the pause before the next attempt."""
+        begun = time.monotonic()
+        try:
+            self._clock.check()
+            renewal = second.current().keep_alive_once(self.lease_id)
+            self._clock.renewed(begun + renewal.ttl)
+        except LeaseNotFound:
+            self._clock.mark_gone()
+        except Exception as error:  # noqa: BLE001 - any cause may pass before the lease expires
+            logger().info("cannot renew lease %x: %s", self.lease_id, error)
+            return RENEW_RETRY_SECONDS
+        return self.ttl * RENEW_SHARE
+
+    def _report_loss(self) -> None:
+        if self._closing.is_set() or self._clock.owner.is_parent:
+            return
         self._clock.mark_lost()
         logger().warning("lost lease %x and its locks", self.lease_id)
         self.lost.set()
@@ -169,26 +181,34 @@ class LeaseSession:
     def _end(self, claim: Claim[threading.Lock]) -> None:
         """Finish a lock or election attempt. Any leftover key is deleted in the background."""
         self._claims.end(claim)
-        if claim.needs_clean_up and self._cleaner is None:
+        if claim.needs_clean_up:
+            self._start_cleaner()
+
+    def _start_cleaner(self) -> None:
+        if self._has_cleaner.acquire(blocking=False):
             name = f"zetcd-clean-up-{self.lease_id:x}"
-            self._cleaner = cleaner = threading.Thread(
-                target=self._clean_up, name=name, daemon=True
-            )
-            cleaner.start()
+            try:
+                threading.Thread(target=self._clean_up, name=name, daemon=True).start()
+            except RuntimeError:
+                self._has_cleaner.release()
 
     def _clean_up(self) -> None:
         # This client logs in afresh, because a stale token may be what left the key behind.
         with contextlib.closing(_SecondClient(self._client)) as second:
             while not self._closing.is_set() and not self._clock.is_lost:
-                for claim in second.current().run(self._claims.find_leftovers()):
-                    if claim.mutex.acquire(blocking=False):
-                        try:
-                            second.current().run(claim.clean_up())
-                        except ZetcdError as error:
-                            claim.log_failure(error)
-                        finally:
-                            claim.mutex.release()
+                with logging_failure("delete abandoned lock keys"):
+                    self._delete_leftovers(second.current())
                 wait_in_process(self._closing, CLEAN_UP_SECONDS)
+
+    def _delete_leftovers(self, client: Client) -> None:
+        for claim in client.run(self._claims.find_leftovers()):
+            if claim.mutex.acquire(blocking=False):
+                try:
+                    client.run(claim.clean_up())
+                except ZetcdError as error:
+                    claim.log_failure(error)
+                finally:
+                    claim.mutex.release()
 
 
 class _Contender(Holding[threading.Lock]):

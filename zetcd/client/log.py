@@ -5,6 +5,8 @@ Nothing is logged until the application adds a handler, except by `warn_visibly`
 
 from __future__ import annotations
 
+from collections.abc import Iterator
+from contextlib import contextmanager
 from functools import cache
 from typing import TYPE_CHECKING
 
@@ -20,6 +22,15 @@ def logger() -> Logger:
     found = logging.getLogger("zetcd.client")
     found.addHandler(logging.NullHandler())
     return found
+
+
+@contextmanager
+def logging_failure(action: str) -> Iterator[None]:
+    """Log and suppress any error in a background step that will be retried, since no caller could handle it."""
+    try:
+        yield
+    except Exception as error:  # noqa: BLE001 - the host can run out of descriptors, threads or memory
+        logger().warning("cannot %s yet: %s: %s", action, type(error).__name__, error)
 
 
 def warn_visibly(message: str, *arguments: object) -> None:

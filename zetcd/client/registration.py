@@ -52,7 +52,10 @@ class Registration:
         #: The id of the current lease. It may change when a lost registration is restored.
         self.lease_id: LeaseID = 0
         self._clock = LeaseClock(0.0)
-        self._background = Background(f"the registration of {self.key!r}", self._maintain)
+        self._is_loss_reported = False
+        self._background = Background(
+            f"the registration of {self.key!r}", self._maintain, self._await_expiry
+        )
 
     def __enter__(self) -> Self:
         return self
@@ -123,9 +126,18 @@ class Registration:
     def _maintain(self) -> None:
         while self._should_run():
             self._renew_until_lost()
-            self._report("lost", self._on_lost)
+            self._report_loss()
             self._restore()
+            self._is_loss_reported = False
             self._report("restored", self._on_restored)
+
+    def _await_expiry(self) -> None:
+        if self._should_run() and not self._is_loss_reported:
+            self._background.call_later(self._clock.seconds_left, self._report_loss)
+
+    def _report_loss(self) -> None:
+        self._is_loss_reported = True
+        self._report("lost", self._on_lost)
 
     def _renew_until_lost(self) -> None:
         pause = self._ttl * RENEW_SHARE
@@ -138,7 +150,8 @@ class Registration:
                 pause = self._ttl * RENEW_SHARE
             except LeaseNotFound:
                 self._clock.mark_gone()
-            except ZetcdError:
+            except Exception as error:  # noqa: BLE001 - any cause may pass before the lease expires
+                logger().info("cannot renew the registration of %r: %s", self.key, error)
                 pause = RENEW_RETRY_SECONDS
 
     def _renew(self) -> None:
@@ -163,7 +176,7 @@ class Registration:
             try:
                 self._register(None)
                 return
-            except ZetcdError as error:
+            except Exception as error:  # noqa: BLE001 - any cause may pass
                 logger().info("cannot register %r yet: %s", self.key, error)
             self._background.pause(RENEW_RETRY_SECONDS)
 

@@ -9,13 +9,8 @@ from concurrent.futures import ThreadPoolExecutor
 
 import pytest
 
-from tests.certificates import Authority
 from tests.integration.cluster import PATIENCE_SECONDS, wait_until
-from tests.integration.cluster import Cluster as NodeCluster
-from zetcd.client import AsyncClient, Client, ClientOptions, LeaseSession, Lock
-from zetcd.client.curve import CurveOptions
-from zetcd.client.web import TlsOptions
-from zetcd.common.keys.curve import write_keys
+from zetcd.client import AsyncClient, Client, LeaseSession, Lock
 from zetcd.errors import (
     Canceled,
     DeadlineExceeded,
@@ -171,33 +166,6 @@ def test_a_cache_is_current_at_its_first_read_in_a_child(client):
 
     with client.cache_prefix("c/") as cache:
         in_children(child)
-
-
-@pytest.fixture(scope="module")
-def encrypted(tmp_path_factory):
-    """Yield the client options for each protocol of a member. Only their owner can read the key files."""
-    keys = tmp_path_factory.mktemp("encrypted")
-    authority = Authority(keys)
-    issued = authority.issue("member", addresses=("127.0.0.1",))
-    for name in ("member", "worker"):
-        write_keys(keys, name)
-    extra = f"""
-native-key-file = "{keys}/member.key"
-native-client-keys-file = "{keys}/worker.pub"
-[client-transport-security]
-cert-file = "{issued.certificate}"
-key-file = "{issued.key}"
-"""
-    (node,) = NodeCluster(keys, 1, extra).nodes
-    node.config_path.write_text(node.config_path.read_text().replace("http://", "https://"))
-    curve = CurveOptions(server_keys_file=f"{keys}/member.pub", key_file=f"{keys}/worker.key")
-    tls = TlsOptions(ca_file=str(authority.file))
-    node.start()
-    yield {
-        "native": ClientOptions(endpoints=(node.endpoint,), curve=curve),
-        "grpc": ClientOptions(endpoints=(f"https://127.0.0.1:{node.client_port}",), tls=tls),
-    }
-    node.stop()
 
 
 @pytest.mark.skipif(os.geteuid() != 0, reason="only root can be another user")
