@@ -1,6 +1,6 @@
 /*
  * A fake gateway that runs in a thread for testing. It accepts sessions and serves logins, puts, watches and reads.
- * Read responses are split into two parts.
+ * Read responses are split into two parts. It grants leases of one second, but never renews them.
  */
 #ifndef GATEWAY_H
 #define GATEWAY_H

@@ -180,6 +180,29 @@ static void test_keys(void)
     gateway_stop(&server);
 }
 
+static void count_losses(void *context, enum zetcd_log_level level, const char *line)
+{
+    if (level == ZETCD_LOG_WARNING && strstr(line, "lease lost") == line)
+        atomic_fetch_add((atomic_int *)context, 1);
+}
+
+static void test_lost_lease(void)
+{
+    gateway server = {0};
+    gateway_start(&server);
+    atomic_int losses = 0;
+    zetcd *client = zetcd_open(server.url, &(zetcd_options){.timeout_ms = 60000}, NULL);
+    zetcd_set_log(client, count_losses, &losses);
+    zetcd_lease *lease = zetcd_lease_keep(client, 1, NULL);
+    for (int64_t deadline = clock_ms() + 60000; atomic_load(&losses) == 0 && clock_ms() < deadline;)
+        zmq_poll(NULL, 0, 10);
+    check(lease != NULL && zetcd_lease_is_lost(lease), "a lease that is not renewed is lost");
+    zetcd_lease_end(client, lease, NULL);
+    check(atomic_load(&losses) == 1, "the loss is logged once");
+    zetcd_close(client);
+    gateway_stop(&server);
+}
+
 static int64_t queue_room(const zetcd *client)
 {
     int limit = 0;
@@ -257,6 +280,7 @@ int main(int count, char **arguments)
     test_callback();
     test_login();
     test_keys();
+    test_lost_lease();
     test_madness(count > 1 ? strtoull(arguments[1], NULL, 10) : 1);
     return failed > 0;
 }

@@ -210,3 +210,26 @@ async fn renew(client: &Client, id: i64, ttl: Duration, life: &Life) {
         }
     }
 }
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use tokio::runtime::Builder;
+
+    #[test]
+    fn a_lease_is_lost_although_the_runtime_that_renewed_it_is_gone() {
+        let member = std::net::TcpListener::bind("127.0.0.1:0").unwrap();
+        let endpoint = format!("tcp://{}", member.local_addr().unwrap());
+        let runtime = || Builder::new_current_thread().enable_all().start_paused(true).build();
+        let lease = runtime().unwrap().block_on(async {
+            let client = Client::new([endpoint]).unwrap();
+            Lease::new(client, 1, Instant::now(), 600)
+        });
+        assert!(lease.renewal.task.is_finished());
+        runtime().unwrap().block_on(async {
+            assert!(!lease.is_lost());
+            lease.lost().await;
+            assert!(lease.is_lost());
+        });
+    }
+}

@@ -289,3 +289,30 @@ test("a lock with a lease of its own is released in the background after a refus
   await lock.release();
   assert.equal(revocations, 2);
 });
+
+const failedRenewals: Record<string, Answer> = {
+  ignored: () => undefined,
+  refused: (received, gateway) => {
+    gateway.refuse(received, 54);
+  },
+  misunderstood: (received, gateway) => {
+    gateway.reply(received, "PutResponse", { header });
+  },
+};
+
+for (const [name, fail] of Object.entries(failedRenewals)) {
+  test(`a lease whose renewals are ${name} is lost once`, async (context) => {
+    const messages: string[] = [];
+    const answer: Answer = (received, gateway) => {
+      const { kind } = received.message;
+      if (kind === "LeaseGrantRequest") gateway.reply(received, "LeaseGrantResponse", { header, id: 1, ttl: 1 });
+      else if (kind === "LeaseKeepAliveRequest") fail(received, gateway);
+    };
+    const [client] = await connected(context, answer, { log: (_, message) => messages.push(message) });
+    const lease = await client.lease(1);
+    await once(lease.signal, "abort");
+    client.close();
+    await new Promise(setImmediate);
+    assert.equal(messages.filter((each) => each === "lease lost").length, 1);
+  });
+}

@@ -41,13 +41,17 @@ public final class Lease implements AutoCloseable {
      */
     private volatile boolean isGone;
     private Future<?> timer;
+    private Future<?> expiryTimer;
 
     Lease(ZetcdClient client, long id, long ttl, long begun) {
         this.client = client;
         this.id = id;
         this.ttl = ttl;
         this.expiry = begun + TimeUnit.SECONDS.toNanos(ttl);
-        renewAfter(interval());
+        synchronized (this) {
+            renewAfter(interval());
+            awaitExpiry();
+        }
     }
 
     static long seconds(Duration ttl) {
@@ -117,6 +121,15 @@ public final class Lease implements AutoCloseable {
         }
     }
 
+    /** Reports the expiry without the client's thread, which a callback may have blocked or ended. */
+    private synchronized void awaitExpiry() {
+        if (isLost()) {
+            Threads.CALLBACKS.execute(this::lose);
+        } else {
+            expiryTimer = Threads.after(left(), this::awaitExpiry);
+        }
+    }
+
     private synchronized long left() {
         return expiry - System.nanoTime();
     }
@@ -153,8 +166,11 @@ public final class Lease implements AutoCloseable {
 
     private void lose() {
         if (end()) {
-            client.loop.log.warn("lease lost", "lease=" + Long.toHexString(id));
-            client.loop.callbacks.execute(() -> lost.complete(null));
+            try {
+                client.loop.log.warn("lease lost", "lease=" + Long.toHexString(id));
+            } finally {
+                client.loop.callbacks.execute(() -> lost.complete(null));
+            }
         }
     }
 
@@ -166,6 +182,9 @@ public final class Lease implements AutoCloseable {
             }
             isOver = true;
             timer.cancel(false);
+            if (expiryTimer != null) {
+                expiryTimer.cancel(false);
+            }
         }
         client.loop.run(() -> List.copyOf(claims.values()).forEach(each -> each.fail(expired())));
         return true;

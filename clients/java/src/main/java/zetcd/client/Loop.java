@@ -5,7 +5,6 @@ import java.util.concurrent.CompletableFuture;
 import java.util.concurrent.ConcurrentLinkedQueue;
 import java.util.concurrent.Executor;
 import java.util.concurrent.Future;
-import java.util.concurrent.RejectedExecutionException;
 import java.util.concurrent.TimeUnit;
 import java.util.concurrent.atomic.AtomicInteger;
 import java.util.concurrent.locks.LockSupport;
@@ -54,7 +53,7 @@ final class Loop implements AutoCloseable {
         this.callbacks = task -> {
             try {
                 options.executor().execute(task);
-            } catch (RejectedExecutionException full) {
+            } catch (RuntimeException rejected) {
                 task.run();
             }
         };
