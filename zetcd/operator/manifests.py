@@ -256,7 +256,7 @@ def check_pod(owner: Owner, order: CreateCheck) -> Json:
     pod = _Pod(owner, order.template, Claim(name="", member="", incarnation=order.incarnation))
     place = pod.mounted_path(backup.to, backup.claim)
     pod.configure_backup(None, backup)
-    command = ["python3", "-c", LIST_ARCHIVE, "/dev/termination-log", place]
+    command = ["python3", "-I", "-c", LIST_ARCHIVE, "/dev/termination-log", place]
     job = pod.container(MAIN_CONTAINER, command, backup.credentials)
     return pod.job(owner.names.check, ARCHIVE_CHECK, job)
 

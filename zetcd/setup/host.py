@@ -339,4 +339,4 @@ def _output(*command: str) -> str:
 def program() -> tuple[str, ...]:
     """Return a command that runs this zetcd installation regardless of the working directory."""
     script = Path(sys.executable).with_name("zetcd")
-    return (str(script),) if script.exists() else (sys.executable, "-m", "zetcd")
+    return (str(script),) if script.exists() else (sys.executable, "-P", "-m", "zetcd")

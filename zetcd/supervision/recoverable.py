@@ -25,6 +25,7 @@ from zetcd.messages.damage import RepairCondition
 from zetcd.messages.recovery import Recoverable
 from zetcd.messages.state import ActorStates
 from zetcd.runtime.files.background import in_background
+from zetcd.runtime.processes.import_path import child_environment
 
 #: How long the member must be stalled before its files are scanned. This is longer than an election.
 _SETTLE_SECONDS: Final = 5.0
@@ -82,12 +83,12 @@ class RecoverableMonitor:
 
     def _run(self, states: ActorStates) -> Recoverable | None:
         config = self._config
-        program = [sys.executable, "-m", "zetcd.offline.survey"]
+        program = [sys.executable, "-Pm", "zetcd.offline.survey"]
         try:
             done = subprocess.run(  # noqa: S603
                 [*program, str(os.getpid()), config.data_dir, config.wal_dir],
                 input=msgspec.json.encode(states),
-                env=os.environ | {KEY_FILE_VARIABLE: config.encryption_key_file},
+                env=child_environment() | {KEY_FILE_VARIABLE: config.encryption_key_file},
                 capture_output=True,
                 check=True,
             )

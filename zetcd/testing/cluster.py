@@ -14,6 +14,7 @@ import msgspec
 from zetcd.client import Client
 from zetcd.client.forks import OwnerProcess
 from zetcd.errors import InvalidArgument
+from zetcd.runtime.processes.import_path import child_environment
 from zetcd.testing.messages import Action, ClusterError, Command, Member, Reply
 
 #: The request timeout used by `Cluster.client`. It is long enough to allow for an election on a busy machine.
@@ -36,14 +37,12 @@ class Cluster:
         if self._keeper is not None:
             raise ClusterError("the cluster is already running")
         self._owner = OwnerProcess()
-        # Make sure that the keeper imports the same copy of zetcd. Also enable assertions, since members refuse to run
-        # without them.
-        variables = {"PYTHONPATH": os.pathsep.join(map(str, sys.path)), "PYTHONOPTIMIZE": ""}
+        # Enable assertions, since members refuse to run without them.
         self._keeper = subprocess.Popen(  # noqa: S603 - our own module
             [sys.executable, "-Pm", "zetcd.testing.keeper", str(self._size), str(os.getpid())],
             stdin=subprocess.PIPE,
             stdout=subprocess.PIPE,
-            env=os.environ | variables,
+            env=child_environment() | {"PYTHONOPTIMIZE": ""},
             start_new_session=True,
         )
         with contextlib.ExitStack() as on_failure:
