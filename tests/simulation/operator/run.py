@@ -159,6 +159,9 @@ class Run:
             claim, digest, pod = re.search(r"pvc (\S+) \S+=(\S+).* delete pod (\S+)", text).groups()
             self.model.claims[claim] = replace(self.model.claims[claim], template=digest)
             faults.delete_pod(self, pod)
+        elif damaged := re.search(r"To rebuild the member .* delete pvc (\S+)-volume-", text):
+            with suppress(Refused):
+                faults.delete_claim(self, damaged[1])
         elif "revert the spec" in text and self.model.record:
             self._take_back(text.partition("revert the spec. ")[2].partition(" ")[0])
         elif "version" in text and "was rejected" in text and self.model.record:

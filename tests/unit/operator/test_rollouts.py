@@ -173,6 +173,22 @@ def test_damage_during_an_update_that_cannot_be_reverted_is_a_lost_quorum():
     assert damaged_after_the_switch_of_formats(3, 2).status["state"] == "QuorumLost"
 
 
+@pytest.mark.parametrize("is_reverted", [False, True])
+@pytest.mark.parametrize(("replicas", "damaged"), [(3, 1), (5, 2)])
+def test_the_advice_for_a_damaged_minority_completes_the_update(replicas, damaged, is_reverted):
+    run = damaged_after_the_switch_of_formats(replicas, damaged)
+    if is_reverted:
+        run.edit(version="0.3.0")
+        assert actions_within(run, 900, LOSSES) == []
+        run.follow_advice()
+        assert actions_within(run, 900, LOSSES) == []
+    for _ in range(damaged):
+        assert "delete pvc" in run.status["next"]
+        run.follow_advice()
+        assert len(actions_within(run, 900, LOSSES)) == 1
+    assert (run.status["state"], run.status["version"]) == ("Ready", "0.4.0")
+
+
 def test_the_version_that_repaired_files_need_is_not_forgotten():
     run = damaged_after_the_switch_of_formats(1, 1)
     run.edit(version="0.3.0")

@@ -214,14 +214,29 @@ def member_down(cluster: Cluster) -> Step | None:
         return None
     # `quorum_lost` assumes that these members can run again, so their advice must not be hidden by another failure.
     refused = [each for each in found if not cluster.leader and _is_refused(cluster, each[1])]
+    # A member that only waits for the new version comes last, because another member's failure delays its update.
+    found.sort(key=lambda each: bool(version_needed(cluster, each[1])))
     trouble, replica = max(refused or found, key=lambda each: each[0].state is State.STUCK)
     pod, record, text = replica.pod, cluster.record, trouble.text
     assert pod is not None
     if pod.template != record.applied.digest and not replica.is_node_down:
-        text = f"the update has stopped; fix or revert the spec. {text}"
+        text = _stopped_update(cluster, replica, text)
     elif pod.exit_code == ExitCode.DATA_DIR and record.upgrade_revision and cluster.spec.backup:
         text += f" The cluster was at revision {record.upgrade_revision} before the last version change."
     return notice(trouble.state, text)
+
+
+def _stopped_update(cluster: Cluster, replica: Replica, trouble: str) -> str:
+    """Return the advice for a member that fails with the new template."""
+    if can_revert(cluster):
+        return f"the update has stopped; fix or revert the spec. {trouble}"
+    text = f"the update has stopped, and version {cluster.record.applied.version} can no longer read the data"
+    is_damaged = replica.pod is not None and replica.pod.exit_code == ExitCode.CORRUPTION
+    is_too_old = bool(version_needed(cluster, replica))
+    if is_damaged and not is_too_old and replica.claim and cluster.can_stop(replica):
+        refill = cluster.names.kubectl(f"delete pvc {replica.claim.name} --wait=false")
+        return f"{text}. {trouble}. To rebuild the member on an empty volume, run: {refill}"
+    return f"{text}. Fix the member, or any other change to the spec. {trouble}"
 
 
 def no_leader(cluster: Cluster) -> Step | None:
