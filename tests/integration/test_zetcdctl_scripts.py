@@ -97,9 +97,7 @@ def test_a_holder_stops_even_if_another_thread_gets_the_signal(cluster, client, 
     assert not contenders(client)
 
 
-@pytest.mark.parametrize(
-    ("send", "name"), [(os.kill, "SIGINT"), (os.kill, "SIGHUP"), (os.killpg, "SIGTERM")]
-)
+@pytest.mark.parametrize(("send", "name"), [(os.kill, "SIGINT"), (os.killpg, "SIGTERM")])
 def test_the_job_gets_a_signal_once_and_decides_the_exit_code(lock, client, send, name):
     holder = lock(sys.executable, "-c", COUNTER)
     job = announced(holder)
@@ -109,6 +107,44 @@ def test_the_job_gets_a_signal_once_and_decides_the_exit_code(lock, client, send
     job.send_signal(signal.SIGUSR1)
     assert holder.wait() == 11
     assert not contenders(client)
+
+
+def test_every_hangup_is_passed_on_and_none_counts_toward_a_kill(lock):
+    echoing = COUNTER.replace("count += 1", "count += 1; print(count, flush=True)")
+    holder = lock(sys.executable, "-c", echoing)
+    job = announced(holder)
+    for count in ("1", "2"):
+        os.kill(holder.pid, signal.SIGHUP)
+        assert holder.lines(1)[0].strip() == count
+    os.kill(holder.pid, signal.SIGTERM)
+    count, warning = sorted(holder.lines(2))
+    assert (int(count), "another signal" in warning) == (3, True)
+    os.kill(holder.pid, signal.SIGHUP)
+    assert int(holder.lines(1)[0]) == 4
+    job.send_signal(signal.SIGUSR1)
+    assert holder.wait() == 14
+
+
+def test_a_hangup_of_the_group_is_not_repeated(lock):
+    holder = lock(sys.executable, "-c", COUNTER)
+    job = announced(holder)
+    os.killpg(holder.pid, signal.SIGHUP)
+    os.kill(holder.pid, signal.SIGTERM)
+    expect_waiting(holder)
+    job.send_signal(signal.SIGUSR1)
+    assert holder.wait() == 12
+
+
+def test_the_lock_outlasts_a_step_whose_job_a_hangup_ended(lock, client):
+    holder = lock("sh", "-c", f"echo $$; {STEP}; true")
+    job, step = (announced(holder) for _ in range(2))
+    os.kill(holder.pid, signal.SIGHUP)
+    wait_until(lambda: not job.is_running())
+    os.kill(holder.pid, signal.SIGTERM)
+    expect_waiting(holder)
+    assert contenders(client)
+    step.kill()
+    assert holder.wait() == 128 + signal.SIGHUP
 
 
 def test_the_job_reads_its_terminal_and_gets_ctrl_c_once(lock):

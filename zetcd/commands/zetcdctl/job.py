@@ -27,7 +27,10 @@ _POLL_SECONDS: Final = 0.2
 _SENDER_SECONDS: Final = 0.2
 #: Signals that follow the first one within this time belong to the same request to stop.
 _REPEAT_SECONDS: Final = 1.0
-_WITNESS: Final = "import os, signal; os.read(0, 1); os.write(1, bytes(signal.sigpending()))"
+_WITNESS: Final = """import os, signal
+while asked := os.read(0, 1):
+    os.write(1, bytes([asked[0] in signal.sigpending() and signal.sigwait(asked)]))
+"""
 
 
 class Job:
@@ -44,17 +47,24 @@ class Job:
         ]
         self.signals = (signal.SIGINT, signal.SIGTERM, signal.SIGCHLD, *others)
         self._wakeups: SimpleQueue[None] = SimpleQueue()
-        self._stop_signal = 0
+        #: The signals that have yet to be passed on.
+        self._pending: set[int] = set()
+        self._is_stopping = False
         self._stopped_at = 0.0
         self._must_kill = False
         #: The witness, and any children inherited from a shell that ran ``exec zetcdctl``.
         self._unrelated: set[int] = set()
 
     def on_signal(self, number: int, _frame: object) -> None:
-        if number != signal.SIGCHLD:
-            if not self._stop_signal:
-                self._stop_signal, self._stopped_at = number, time.monotonic()
-            elif time.monotonic() - self._stopped_at > _REPEAT_SECONDS:
+        if number == signal.SIGHUP:
+            # Many programs reload on SIGHUP, so it is not a request to stop.
+            self._pending.add(number)
+        elif number != signal.SIGCHLD:
+            if not self._is_stopping:
+                self._stopped_at = time.monotonic()
+                self._is_stopping = True
+                self._pending.add(number)
+            elif self._is_overdue():
                 self._must_kill = True
         self._wakeups.put(None)
 
@@ -62,16 +72,16 @@ class Job:
         """Run the program, call ``check`` regularly, and return the exit code as a shell would report it."""
         with _witness(self.signals) as witness:
             process = self._start(variables)
-            while process.returncode is None and not self._stop_signal:
+            while process.returncode is None and not self._pending:
                 self._wait(process, check)
-            code = self._stop(process, witness, check) if self._stop_signal else process.wait()
+            code = self._await_steps(process, witness, check) if self._pending else process.wait()
         return code if code >= 0 else 128 - code
 
     def _start(self, variables: Mapping[bytes, bytes]) -> subprocess.Popen[bytes]:
         if sys.platform == "linux":
             ctypes.CDLL(None).prctl(_PR_SET_CHILD_SUBREAPER, ctypes.c_ulong(1))
         self._unrelated = self._steps(set())
-        if self._stop_signal:
+        if self._pending:
             raise self.not_started()
         try:
             return subprocess.Popen(self._program, env=variables)  # noqa: S603 - the user's own
@@ -91,35 +101,45 @@ class Job:
                     process.returncode = os.waitstatus_to_exitcode(ended[1])
         check()
 
-    def _stop(
+    def _pass_on(self, process: subprocess.Popen[bytes], witness: subprocess.Popen[bytes]) -> None:
+        """Pass on a pending signal, unless the program has received it too."""
+        number = max(self._pending.copy())
+        time.sleep(_SENDER_SECONDS)
+        is_for_group = _has_received(witness, number)
+        self._pending.remove(number)
+        with suppress(OSError):
+            if not is_for_group or os.getpgid(process.pid) != os.getpgrp():
+                process.send_signal(number)
+
+    def _await_steps(
         self,
         process: subprocess.Popen[bytes],
         witness: subprocess.Popen[bytes],
         check: Callable[[], None],
     ) -> int:
-        """Pass on the signal unless the program has received it too, and wait until no step is left."""
-        known = self._steps({process.pid})
-        time.sleep(_SENDER_SECONDS)
-        is_for_group = self._stop_signal in witness.communicate()[0]
-        with suppress(OSError):
-            if not is_for_group or os.getpgid(process.pid) != os.getpgrp():
-                process.send_signal(self._stop_signal)
+        """Pass on signals until no step is left."""
+        known = {process.pid}
         has_warned = has_killed = False
-        while steps := self._steps(known) | (
-            {process.pid} if process.returncode is None else set()
-        ):
+        while process.returncode is None or self._steps(known):
             if self._must_kill:
                 has_killed = True
-                for pid in sorted(steps):
+                running = {process.pid} if process.returncode is None else set()
+                for pid in sorted(self._steps(known) | running):
                     with suppress(OSError):
                         os.kill(pid, signal.SIGKILL)
-            elif not has_warned and time.monotonic() - self._stopped_at > _REPEAT_SECONDS:
+            elif self._pending:
+                known = self._steps(known)
+                self._pass_on(process, witness)
+            elif not has_warned and self._is_overdue():
                 has_warned = True
                 warn(
                     f"waiting for the processes of {self._program[0]} to end. Send another signal to kill them."
                 )
             self._wait(process, check)
         return process.wait() or (-signal.SIGKILL if has_killed else 0)
+
+    def _is_overdue(self) -> bool:
+        return self._is_stopping and time.monotonic() - self._stopped_at > _REPEAT_SECONDS
 
     def _steps(self, known: set[int]) -> set[int]:
         """Return this process's descendants, except for daemons: orphans in another session that are not ``known``.
@@ -141,9 +161,18 @@ class Job:
         return set(found)
 
 
+def _has_received(witness: subprocess.Popen[bytes], number: int) -> bool:
+    """Return whether the witness was sent a signal since it was last asked about it."""
+    with suppress(OSError):
+        if witness.stdin and witness.stdout and witness.poll() is None:
+            os.write(witness.stdin.fileno(), bytes([number]))
+            return number in witness.stdout.read(1)
+    return False
+
+
 @contextmanager
 def _witness(signals: Sequence[int]) -> Iterator[subprocess.Popen[bytes]]:
-    """Run an idle process in this process group. When its input ends, it prints the signals that it was sent."""
+    """Run an idle process in this process group, which keeps the signals that it is sent pending."""
     command = [sys.executable, "-I", "-S", "-c", _WITNESS]
     before = signal.pthread_sigmask(signal.SIG_BLOCK, signals)
     try:

@@ -70,7 +70,7 @@ def lock(cli: Cli, arguments: tuple[str, ...], *, ttl: int) -> int:
     fencing token), and zetcdctl exits with the program's exit code.
 
     A signal is passed on to the program, and the lock is held until the program and its child processes have ended. A
-    second signal, more than a second later, kills them.
+    second signal, more than a second later, kills them. SIGHUP does not count as either of the two.
     """
     cli.check()
     if not arguments:
