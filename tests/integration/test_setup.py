@@ -86,7 +86,7 @@ def test_the_first_recovery_file_restores_data_and_access_after_a_rotation(site)
 
 
 def test_values_under_the_disk_key_of_an_abandoned_rotation_are_restored(site):
-    site.type("a", "rotate begin")
+    assert "Restart each application" in site.type("a", "rotate begin")
     site.stop("a")
     site.start("a")
     with site.client("a") as root:

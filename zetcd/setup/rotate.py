@@ -43,6 +43,7 @@ _NEXT: Final = {
         "Copy this join.secret to each member that has not started the rotation, and on that member run: "
         "zetcd rotate begin join.secret\n"
         "Next, rerun zetcd grant for each application and deploy all of its files, including the keys.\n"
+        "Restart each application, because a running client may keep using the old files.\n"
         "Then run this on each member, one at a time: zetcd rotate switch"
     ),
     Stage.SWITCH: "Once all members have switched, run this on each member, one at a time: zetcd rotate finish",
