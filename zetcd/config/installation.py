@@ -9,6 +9,7 @@ import re
 from pathlib import Path
 from typing import Final, NamedTuple
 
+from zetcd.common.environment_file import assignments
 from zetcd.common.saved_text import plain_text
 from zetcd.config.loading import read_saved
 from zetcd.config.tree import Config
@@ -59,8 +60,7 @@ def archive_target(directory: Path) -> ArchiveTarget | None:
     """Return the archive's target, or None if no command of this release has recorded it yet."""
     try:
         text = plain_text(read_saved(directory / TARGET_NAME))
-        lines = re.findall(r'^[ \t]*(\w+)="(.*)"[ \t]*$', text, re.MULTILINE)
-        values = {name: re.sub(r"\\(.)", r"\1", value) for name, value in lines}
+        values = {each.name: each.value for each in assignments(text, "ZETCD_") if each.is_portable}
         return ArchiveTarget(values[URL_VARIABLE], values[RECIPIENT_VARIABLE])
     except (OSError, ValueError, KeyError):
         return None

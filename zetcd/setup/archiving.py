@@ -11,6 +11,7 @@ from typing import Final
 from msgspec.structs import replace
 
 from zetcd.backup.maintenance import BASE_TASK
+from zetcd.common.environment_file import assignments, unescape
 from zetcd.common.saved_text import plain_text
 from zetcd.config import Config
 from zetcd.config.installation import (
@@ -42,10 +43,6 @@ _POLL_SECONDS: Final = 0.5
 #: The line is empty, because a comment would break scripts that pass the file to ``env``.
 _FIRST_LINE: Final = "\n"
 _UNDECODABLE: Final = "\N{REPLACEMENT CHARACTER}"
-#: A variable in an environment file. Its value has double quotes, single quotes or none.
-_ASSIGNMENT: Final = re.compile(
-    r"""(?m)^\s*(?:export )?(\w+) *= *(?:"((?:\\.|[^"\\])*)"|'([^']*)'|(.*))"""
-)
 
 
 def write_target(host: Host, access: ArchiveAccess) -> None:
@@ -74,18 +71,19 @@ def with_edits(host: Host, secret: ClusterSecret) -> ClusterSecret:
     for warning in comment_warnings(text, path):
         print_line(f"Warning: {warning}.")
     variables = {}
-    for name, double, single, bare in _ASSIGNMENT.findall(text):
-        if _UNDECODABLE in double + single + bare:
+    for each in assignments(text):
+        if _UNDECODABLE in each.value:
             raise SetupError(
-                f"{name} in {path} cannot be decoded; save the file as UTF-8", ExitCode.CONFIG
+                f"{each.name} in {path} cannot be decoded; save the file as UTF-8", ExitCode.CONFIG
             )
         # Without systemd, a shell reads the file.
-        if not host.is_system and (" " in bare.strip() or re.search(r"(?<!\\)[$`]", double + bare)):
+        is_expanded = re.search(r"(?<!\\)[$`]", each.double_quoted + each.bare)
+        if not host.is_system and (" " in each.bare or is_expanded):
             raise SetupError(
-                f"{name} in {path} uses shell syntax; write its value in single quotes",
+                f"{each.name} in {path} uses shell syntax; write its value in single quotes",
                 ExitCode.CONFIG,
             )
-        variables[name] = single or re.sub(r'\\([\\"$`])', r"\1", double or bare.strip())
+        variables[each.name] = unescape(each.bare) or each.value
     return replace(secret, archive=replace(secret.archive, variables=variables))
 
 

@@ -7,6 +7,7 @@ from collections.abc import Callable
 from pathlib import Path
 from typing import Final
 
+from zetcd.common.environment_file import assignments
 from zetcd.common.saved_text import decode_text, with_newlines
 from zetcd.config.installation import comment_warnings
 from zetcd.config.loading import read_saved
@@ -15,10 +16,6 @@ from zetcd.standby.source import SourceOptions
 #: The environment file for the replicator's systemd unit, stored next to ``config.toml``.
 FILE_NAME: Final = "standby.env"
 _PREFIX: Final = "ZETCD_STANDBY_"
-_ASSIGNMENT: Final = re.compile(
-    rf"""(?:^|(?<=\r))[ \t]*{_PREFIX}(\w+)=(?:"((?:[^"\\]|\\.)*)"|'([^']*)'|([^\r\n]*))""",
-    re.MULTILINE | re.DOTALL,
-)
 
 
 def from_options(options: SourceOptions) -> dict[str, str]:
@@ -46,10 +43,9 @@ def read(directory: Path, warn: Callable[[str], None] = lambda _: None) -> dict[
         return {}
     for warning in comment_warnings(with_newlines(text), file):
         warn(warning)
-    unread = with_newlines(_ASSIGNMENT.sub("", text))
+    found = [each for each in assignments(text, _PREFIX) if each.is_portable]
+    gaps = zip([0, *(e.end for e in found)], [*(e.start for e in found), len(text)], strict=True)
+    unread = with_newlines("".join(text[start:end] for start, end in gaps))
     for name in re.findall(rf"(?m)^[^#;\n]*?({_PREFIX}\w+)", unread):
         warn(f"{name} in {file} is ignored, because its line does not begin with {name}=")
-    return {
-        name.lower(): re.sub(r'\\([\\"$`])', r"\1", double) or single or plain.strip()
-        for name, double, single, plain in _ASSIGNMENT.findall(text)
-    }
+    return {each.name.removeprefix(_PREFIX).lower(): each.value for each in found}

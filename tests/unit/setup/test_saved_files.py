@@ -102,6 +102,35 @@ def test_a_key_that_is_commented_out_stays_unused(tmp_path):
         Identities(file)
 
 
+def test_a_profile_may_be_written_as_for_a_shell(host):
+    forms = {
+        "export": lambda text: re.sub("(?m)^(?=.)", "export ", text).encode(),
+        "single quotes": lambda text: text.replace('"', "'").encode(),
+        "no quotes": lambda text: text.replace('"', "").encode(),
+        "unmatched quotes": lambda text: text.replace('"\n', "\n").encode(),
+        "comments": lambda text: text.replace("\n", " # checked\n").encode(),
+    }
+    assert_same_meaning(host.directory / "root.env", lambda file: member_profile(str(file)), forms)
+
+
+@pytest.mark.parametrize("written", [r"""'a "$b\c'""", r'"a \"\$b\\c"'])
+def test_all_environment_files_agree_on_quotes(host, written):
+    for file, name in {
+        "root.env": "ETCDCTL_KEY",
+        "archive.env": "AWS_PROFILE",
+        "archive-target.env": "ZETCD_ARCHIVE",
+        "standby.env": "ZETCD_STANDBY_KEY",
+    }.items():
+        with (host.directory / file).open("a") as opened:
+            opened.write(f"{name}={written}\n")
+    assert {
+        member_profile(str(host.directory / "root.env"))["key"],
+        archiving.with_edits(host, read_secret(host.secret_file)).archive.variables["AWS_PROFILE"],
+        archive_target(host.directory).url,
+        variables.read(host.directory)["key"],
+    } == {r'a "$b\c'}
+
+
 def test_a_credential_is_never_guessed(host):
     (host.directory / "archive.env").write_bytes(b"AWS_PROFILE=cl\xe9\n")
     with pytest.raises(SetupError, match="AWS_PROFILE"):
@@ -144,6 +173,7 @@ def test_a_wrapped_url_or_a_damaged_key_is_refused_with_its_line(tmp_path):
     ("line", "value", "is_doubtful"),
     [
         ("{}=a#b", "a#b", False),
+        (r"{}=a\$b", r"a\$b", False),
         ('{}="a #\rb"', "a #\rb", False),
         ("{}=a\r# comment", "a", False),
         ("# {}=a # old", None, False),

@@ -31,9 +31,14 @@ def member_profile(path: str = PROFILE) -> dict[str, str]:
     try:
         with open(path, "rb") as file:  # noqa: PTH123 - a quick get does not load pathlib
             lines = plain_text(file.read()).split("\n")
-        variables = dict(line.strip().partition("=")[::2] for line in lines)
+        from zetcd.common.environment_file import assignments  # noqa: PLC0415 - nor re and typing
+
+        # Each line is parsed alone, so that an unmatched quote is harmless.
+        variables = {
+            e.name: e.bare.strip('"') or e.value for line in lines for e in assignments(line)
+        }
         flags = ("endpoints", "cacert", "cert", "key")
-        members = {"members": variables.get("ZETCD_ENDPOINTS", "").strip('"')}
-        return members | {each: variables[f"ETCDCTL_{each.upper()}"].strip('"') for each in flags}
+        members = {"members": variables.get("ZETCD_ENDPOINTS", "")}
+        return members | {each: variables[f"ETCDCTL_{each.upper()}"] for each in flags}
     except (OSError, ValueError, KeyError):
         return {}
