@@ -26,6 +26,7 @@ from zetcd.runtime.files.log_scan import BatchFound, Gap, LogScan
 from zetcd.runtime.files.repair_ledger import LEDGER_NAME, read_ledger
 from zetcd.runtime.lmdb.file_names import TABLES_NAME
 from zetcd.runtime.lmdb.places import StoreDirectories, active_dir_of
+from zetcd.runtime.processes.shortage import NO_DESCRIPTOR
 from zetcd.telemetry import log as telemetry
 
 #: A file in the WAL directory that records the number of other voters, for use when the log and store are unreadable.
@@ -98,8 +99,13 @@ class RepairFiles:
     # --- recovery sources -----------------------------------------------------------------------
 
     def is_checkpoint_missing(self) -> bool:
-        """Return whether the member has no checkpoint."""
-        return not self._checkpoints.names()
+        """Return whether the member has no checkpoint, or cannot list its checkpoints for now."""
+        try:
+            return not self._checkpoints.names()
+        except OSError as error:
+            if error.errno not in NO_DESCRIPTOR:
+                raise
+            return True
 
     def _has_intact_checkpoint(self, from_index: Index) -> bool:
         for name in reversed(self._checkpoints.names()):
@@ -135,7 +141,7 @@ class RepairFiles:
         """Move damaged files aside. Return False if the move needs to be retried later.
 
         Raises:
-            OSError: the log could not be moved.
+            OSError: the log could not be moved, or no file descriptor became available.
         """
         config, damage = self._config, move.found.damage
         parent = config.wal_dir if damage.part is Part.LOG else config.data_dir
@@ -203,6 +209,8 @@ class RepairFiles:
         except FileNotFoundError:
             return True
         except OSError as error:
+            if error.errno in NO_DESCRIPTOR:
+                raise
             return self._delete(path, has_source, str(error))
         return self._move_aside(config.disk_store_dir(), TABLES_NAME, target, has_source)
 
@@ -220,6 +228,8 @@ class RepairFiles:
         except FileNotFoundError:
             return True
         except OSError as error:
+            if error.errno in NO_DESCRIPTOR:
+                raise
             return self._delete(f"{directory}/{name}", has_source, str(error))
         part = Path(target).name.partition("-")[0]
         self._log.warning("repairing", part=part, damaged_files=target)

@@ -28,7 +28,8 @@ from zetcd.messages.node import ActorReport, ActorRole, MetricSample
 from zetcd.messages.state import ActorStates, RaftActorState, WalActorState
 from zetcd.runtime.files.background import in_background
 from zetcd.runtime.files.damaged_files import prune_damaged
-from zetcd.runtime.files.durable import FileSystem, OSFileSystem
+from zetcd.runtime.files.durable import FileSystem
+from zetcd.runtime.files.log_files import PatientFileSystem
 from zetcd.runtime.files.lost_log import lost_log_advice
 from zetcd.supervision.repair_files import RepairFiles
 from zetcd.telemetry import log as telemetry
@@ -46,7 +47,7 @@ _CONTACT_SECONDS: Final = 1.0
 class SystemCalls(NamedTuple):
     """The operating system functions that repairs use."""
 
-    files: FileSystem = OSFileSystem()
+    files: FileSystem = PatientFileSystem()
     #: Returns the current Unix time in seconds.
     time: Callable[[], float] = time.time
     start_job: Callable[[Callable[[], object]], Future[object]] = in_background
@@ -133,7 +134,7 @@ class Repairs:
         """Run the repair steps that are due. If the member must stop, return the reason.
 
         Raises:
-            OSError: the log could not be moved.
+            OSError: the log could not be moved, or no file descriptor became available.
         """
         policy, wall = self.policy, self._machine.time()
         is_idle = self._finish_job()

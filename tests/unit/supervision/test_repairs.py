@@ -6,6 +6,7 @@ import errno
 import os
 import threading
 from contextlib import closing
+from itertools import cycle
 from pathlib import Path
 
 import pytest
@@ -21,6 +22,7 @@ from zetcd.runtime.files.checkpoints import CheckpointFiles
 from zetcd.runtime.files.durable import OSFileSystem
 from zetcd.runtime.files.log_storage import LogOptions, open_log
 from zetcd.runtime.lmdb.checkpoint import LmdbSource, store_factory
+from zetcd.supervision.repair_files import RepairFiles
 from zetcd.supervision.repairs import Repairs, SystemCalls
 
 WELL = ObservedState(applied=9, other_voters=0, serves_from=9, log_counts=True)
@@ -99,6 +101,54 @@ def test_a_store_is_given_up_only_for_a_verified_source(config, disk, is_certain
     assert stores(config) == places
     must_wait = is_certain and places == ["db"]
     assert bool(Repairs(config).policy.held_actors()) is must_wait, "also after a restart"
+
+
+def test_a_repair_waits_for_a_descriptor(config, monkeypatch):
+    real_open = os.open
+    failures = cycle((True, False))
+
+    def open_every_other_time(path, *arguments, **keywords):
+        if str(path).startswith(config.data_dir) and next(failures):
+            raise OSError(errno.ENFILE, "no descriptor")
+        return real_open(path, *arguments, **keywords)
+
+    repairs = Repairs(config)
+    repairs.report(STORE)
+    with monkeypatch.context() as patch:
+        patch.setattr(os, "open", open_every_other_time)
+        assert not settle(repairs, ObservedState(has_peer_source=True))
+    assert stores(config) == ["damaged"]
+    assert Repairs(config).policy.ledger == repairs.policy.ledger
+
+
+class NoDescriptor(OSFileSystem):
+    def __init__(self, ending):
+        self._ending = ending
+
+    def _check(self, path):
+        if path.endswith(self._ending):
+            raise OSError(errno.EMFILE, "no descriptor")
+        return path
+
+    def open(self, path, **how):
+        return super().open(self._check(path), **how)
+
+    def list_names(self, directory):
+        return super().list_names(self._check(directory))
+
+
+@pytest.mark.parametrize("ending", ["data.mdb", "/db"])
+def test_a_lasting_lack_of_descriptors_deletes_no_store(config, ending):
+    repairs = Repairs(config, SystemCalls(NoDescriptor(ending)))
+    repairs.report(STORE)
+    with pytest.raises(OSError, match="no descriptor"):
+        settle(repairs, ObservedState(has_peer_source=True))
+    assert stores(config) == ["db"]
+
+
+def test_a_checkpoint_counts_as_missing_while_it_cannot_be_listed(config):
+    make_checkpoint(config)
+    assert RepairFiles(config, NoDescriptor(config.snapshot_dir())).is_checkpoint_missing()
 
 
 def test_a_stalled_disk_holds_up_the_move_but_not_the_caller(config):

@@ -15,7 +15,7 @@ from zetcd.runtime.processes.shortage import NO_DESCRIPTOR, log_shortage
 
 T = TypeVar("T")
 
-#: The log waits up to ten seconds for a descriptor.
+#: The log and repairs wait up to ten seconds for a descriptor.
 _OPEN_ATTEMPTS: Final = 200
 _OPEN_PAUSE_SECONDS: Final = 0.05
 
@@ -48,7 +48,7 @@ class PatientFileSystem(OSFileSystem):
             except OSError as error:
                 if error.errno not in NO_DESCRIPTOR:
                     raise
-                log_shortage("opening a file of the log", error)
+                log_shortage("opening a file", error)
             time.sleep(_OPEN_PAUSE_SECONDS)
         return call()
 
