@@ -211,7 +211,7 @@ def _log_start(config: Config, warnings: Sequence[Problem]) -> None:
     if google_crc32c.implementation != "c":
         log.warning(
             "checksums are computed in Python, a thousand times slower: large writes will time out",
-            mend="use a glibc-based system, or build google-crc32c against the crc32c C library",
+            mend="install google-crc32c 1.6 or later; without glibc, build it against the crc32c C library",
         )
     if is_scheduling_forbidden():
         log.error(
