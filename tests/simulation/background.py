@@ -20,6 +20,8 @@ if TYPE_CHECKING:
 #: The durations of a batch on a fast, a slow and a very slow disk, and the chance that a batch draws a new one.
 _BATCH_SECONDS: Final = (0.0, 0.0, 0.2, 0.6)
 _CHANGE_CHANCE: Final = 0.1
+#: From this time on, tasks no longer fall behind. A slow task would otherwise need minutes to delete the old segments.
+_FAIR_FROM_SECONDS: Final = 45.0
 
 
 class SimulatedBackground(LogBackground):
@@ -46,6 +48,8 @@ class SimulatedBackground(LogBackground):
         self._disk.preempt = self.tasks.preempt
         try:
             self.tasks.preempt()
+            if self._node.world.now >= _FAIR_FROM_SECONDS:
+                self.tasks.settle()
             run_once()
         finally:
             self._disk.preempt = None
