@@ -70,8 +70,11 @@ class GatewayState:
         self.wanted_bytes = 0
 
     def measure_shortage(self) -> int:
+        share_bytes = self.share_bytes()
         for stream in list(self.lacking):
-            if stream.session.is_slow or not (stream.victims or stream.unsynced):
+            # Room does not help a stream whose session has since filled its share through another stream.
+            is_behind = stream.session.is_slow or stream.session.unread_bytes >= share_bytes
+            if is_behind or not (stream.victims or stream.unsynced):
                 del self.lacking[stream]
         self.wanted_bytes = sum(self.lacking.values())
         return self.wanted_bytes

@@ -22,8 +22,8 @@ def crowded(slow=()):
     return stage, RoomRequests(stage.hub)
 
 
-def read(stage, session):
-    stage.hub.step(WatchRead(SIZE, ((session, 2 * SIZE),)))
+def read(stage, session, size=2 * SIZE):
+    stage.hub.step(WatchRead(SIZE, ((session, size),)))
     stage.settle()
     return [key[1] for key, response in stage.fresh if response.events]
 
@@ -48,3 +48,13 @@ def test_a_slow_session_is_served_after_one_that_keeps_up():
     assert read(stage, 1) == read(stage, 3) == [1, 3]
     room.take(1)
     assert read(stage, 3) == [1, 3, 2]
+
+
+def test_a_session_that_has_filled_its_own_share_holds_nobody_back():
+    stage, room = crowded(slow=(3,))
+    stage.say(WatchCreateRequest(2, b"b"), session_id=2)
+    for _ in range(2):
+        stage.put(b"b", bytes(SIZE // 20))
+        stage.settle()
+    assert room.take(0) == room.take(1) == []
+    assert read(stage, 1, SIZE // 2) == [1, 2, 2, 3]
