@@ -45,6 +45,8 @@ class Connections:
         self.inbox.setsockopt(zmq.RCVHWM, 0)
         self.inbox.connect(endpoint)
         self._by_descriptor: dict[int, set[bytes]] = {}
+        #: The descriptor of each routing id's latest HELLO. An earlier one may belong to another client by now.
+        self._latest: dict[bytes, int] = {}
         #: Maps each routing id to the tag that ZeroMQ attaches to messages from its encrypted connection.
         self.marks: dict[bytes, str] = {}
         #: Maps the routing id of each closed connection to whether all of its messages have been read.
@@ -66,20 +68,22 @@ class Connections:
                 if kind == _DISCONNECTED:
                     for routing_id in self._by_descriptor.pop(value, ()):
                         self.closing.setdefault(routing_id, False)
+                        self._latest.pop(routing_id, None)
                 elif self._on_handshake_failure is not None:
                     self._on_handshake_failure(value)
 
     def record_hello(self, routing_id: bytes, descriptor: int) -> None:
         """Record the connection on which a HELLO arrived."""
         self._by_descriptor.setdefault(descriptor, set()).add(routing_id)
+        self._latest[routing_id] = descriptor
 
     def disconnect(self, routing_id: bytes) -> None:
         """Reset a client's connection. Nothing else makes ZeroMQ and the kernel discard its queued output."""
-        for descriptor in [key for key, ids in self._by_descriptor.items() if routing_id in ids]:
+        if (descriptor := self._latest.get(routing_id)) is not None:
             with suppress(OSError), fromfd(descriptor, AF_INET, SOCK_STREAM) as duplicate:
                 # ZeroMQ reports a disconnection before the descriptor can be reused.
                 self.read_events(is_drained=False)
-                if descriptor in self._by_descriptor:
+                if routing_id in self._latest:
                     duplicate.setsockopt(SOL_SOCKET, SO_LINGER, struct.pack("ii", 1, 0))
                     duplicate.shutdown(SHUT_RDWR)
 

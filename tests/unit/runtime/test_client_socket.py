@@ -4,6 +4,7 @@ from __future__ import annotations
 
 from collections.abc import Iterator
 from pathlib import Path
+from socket import socketpair
 
 import pytest
 import zmq
@@ -200,3 +201,17 @@ def test_a_closed_connection_is_reported_after_its_last_message(
     wait_until(is_closed)
     assert ([each.frame for each in frames], closed) == ([b"last"], [hello.routing_id])
     assert not server.has_closed
+
+
+def test_a_reset_spares_the_client_that_inherited_a_descriptor(server: ZmqClientSocket) -> None:
+    connections = server.connections
+    first, first_peer = socketpair()
+    second, second_peer = socketpair()
+    with first, first_peer, second, second_peer:
+        # A HELLO can be read after its connection's end was reported, and then nothing removes its descriptor.
+        connections.record_hello(b"returning", first.fileno())
+        connections.record_hello(b"other", first.fileno())
+        connections.record_hello(b"returning", second.fileno())
+        connections.disconnect(b"returning")
+        assert second_peer.recv(1) == b""
+        assert first.send(b"x") == 1
