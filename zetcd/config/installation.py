@@ -60,7 +60,8 @@ def archive_target(directory: Path) -> ArchiveTarget | None:
     """Return the archive's target, or None if no command of this release has recorded it yet."""
     try:
         text = plain_text(read_saved(directory / TARGET_NAME))
-        values = {each.name: each.value for each in assignments(text, "ZETCD_") if each.is_portable}
+        found = assignments(text, "ZETCD_")
+        values = {each.name: each.value for each in found if each.is_portable and not each.rest}
         return ArchiveTarget(values[URL_VARIABLE], values[RECIPIENT_VARIABLE])
     except (OSError, ValueError, KeyError):
         return None

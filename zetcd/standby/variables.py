@@ -43,9 +43,13 @@ def read(directory: Path, warn: Callable[[str], None] = lambda _: None) -> dict[
         return {}
     for warning in comment_warnings(with_newlines(text), file):
         warn(warning)
-    found = [each for each in assignments(text, _PREFIX) if each.is_portable]
+    found = [each for each in assignments(text, _PREFIX, skips_blanks=False) if each.is_portable]
     gaps = zip([0, *(e.end for e in found)], [*(e.start for e in found), len(text)], strict=True)
     unread = with_newlines("".join(text[start:end] for start, end in gaps))
     for name in re.findall(rf"(?m)^[^#;\n]*?({_PREFIX}\w+)", unread):
         warn(f"{name} in {file} is ignored, because its line does not begin with {name}=")
+    for name in [each.name for each in found if each.bare.startswith(("'", '"'))]:
+        warn(
+            f"{name} in {file} keeps its quotes, because they do not enclose all that follows {name}="
+        )
     return {each.name.removeprefix(_PREFIX).lower(): each.value for each in found}

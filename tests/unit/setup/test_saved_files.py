@@ -131,6 +131,16 @@ def test_all_environment_files_agree_on_quotes(host, written):
     } == {r'a "$b\c'}
 
 
+def test_a_path_or_a_target_is_not_cut_at_a_quote(host):
+    with (host.directory / "root.env").open("a") as opened:
+        opened.write('ETCDCTL_KEY=""/a""\nETCDCTL_CERT="/a"b"\n')
+    profile = member_profile(str(host.directory / "root.env"))
+    assert (profile["key"], profile["cert"]) == ("/a", '/a"b')
+    target = host.directory / "archive-target.env"
+    target.write_text(target.read_text().replace('"\n', '"/b\n'))
+    assert archive_target(host.directory) is None
+
+
 def test_a_credential_is_never_guessed(host):
     (host.directory / "archive.env").write_bytes(b"AWS_PROFILE=cl\xe9\n")
     with pytest.raises(SetupError, match="AWS_PROFILE"):
@@ -181,6 +191,8 @@ def test_a_wrapped_url_or_a_damaged_key_is_refused_with_its_line(tmp_path):
         ("{}='a' # b", "a", True),
         ("export {}=a", None, True),
         ("{} = a", None, True),
+        ('{}= "a"', '"a"', True),
+        ("{}= 'a'b", "'a'b", True),
     ],
 )
 def test_a_doubtful_variable_keeps_its_meaning_and_is_reported(tmp_path, line, value, is_doubtful):

@@ -34,9 +34,12 @@ def member_profile(path: str = PROFILE) -> dict[str, str]:
         from zetcd.common.environment_file import assignments  # noqa: PLC0415 - nor re and typing
 
         # Each line is parsed alone, so that an unmatched quote is harmless.
-        variables = {
-            e.name: e.bare.strip('"') or e.value for line in lines for e in assignments(line)
-        }
+        variables = {}
+        for line in lines:
+            for each in assignments(line):
+                is_quoted = not each.bare and each.rest[:1] in ("", "#", ";")
+                written = line.partition("=")[2].strip()
+                variables[each.name] = each.value if is_quoted else written.strip('"')
         flags = ("endpoints", "cacert", "cert", "key")
         members = {"members": variables.get("ZETCD_ENDPOINTS", "")}
         return members | {each: variables[f"ETCDCTL_{each.upper()}"] for each in flags}
