@@ -130,9 +130,13 @@ class UnreadResponses:
         used_bytes_max = self.budget.bytes_max * RESERVE_LEVEL // LEVELS - size
         ranked = [(each.drain_seconds(now), key) for key, each in self._accounts.items()]
         slow = [(seconds, key) for seconds, key in ranked if seconds > _DRAIN_SECONDS_MAX]
-        if sum([self._accounts[key].counted_bytes for _, key in slow]) < self.budget.bytes_max // 4:
+        slow_bytes = sum([self._accounts[key].counted_bytes for _, key in slow])
+        if slow_bytes < self.budget.bytes_max // 4:
             # Readers hold the rest and will soon return it. In a busy crowd, a few always look slow.
             return
+        # The least slow may only have paused, and dropping them would gain little.
+        spared_bytes = self.budget.bytes_max // 16
+        used_bytes_max = max(used_bytes_max, self.budget.used_bytes - slow_bytes + spared_bytes)
         for _, session_id in nlargest(_CHECKS_PER_ITERATION_MAX, slow):
             if self.budget.used_bytes <= used_bytes_max:
                 return

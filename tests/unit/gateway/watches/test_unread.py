@@ -125,6 +125,19 @@ def test_a_slow_client_that_holds_little_of_the_budget_is_not_dropped():
     assert stage.watchers_count == 1
 
 
+def test_a_brief_pause_does_not_drop_a_client_along_with_a_stalled_crowd():
+    stage = with_budget(GrpcStage(), 2_000_000)
+    request = pb.WatchRequest(create_request={"key": b"large"})
+    stage.begin(stage.peer(reads=False), "Watch/Watch", request, is_last=False)
+    stage.run()
+    stage.store([PutRequest(b"large", bytes(900_000))])
+    stalled_call(stage)
+    wait(stage, 2)
+    stage.gateway.watches.unread.make_room(10_000_000, stage.now)
+    stage.run()
+    assert [list(each.resets()) for each in stage.peers.values()] == [[1], []]
+
+
 def catch_up_in_a_crowd(value_bytes):
     stage = with_budget(GrpcStage(), 200_000)
     stalled_call(stage)
