@@ -206,6 +206,21 @@ def test_the_check_for_set_iteration_accepts_sorting() -> None:
     assert not set_iterations(ast.parse("x = {1, 2}\nfor each in sorted(x): pass\n1 in x"))
 
 
+# --- owners ------------------------------------------------------------------------------------
+
+
+def test_only_their_owners_change_the_serving_state_and_the_proposal_queue() -> None:
+    found = [
+        f"{relative(path)}:{node.lineno}"
+        for path in SOURCES
+        for node in ast.walk(tree_of(path))
+        if isinstance(node, ast.Attribute)
+        and isinstance(node.ctx, ast.Store)
+        and name_of(node.value).lstrip("_") in ("serving_state", "proposals")
+    ]
+    assert not found, "call a method of the owner:\n" + "\n".join(found)
+
+
 # --- registries --------------------------------------------------------------------------------
 
 

@@ -11,6 +11,7 @@ handled in the same way when the raft actor has reached one of its limits.
 Invariants
     - Each request belongs to one batch at a time, and each batch is proposed only once. A request returns to the queue
       only if its batch was refused, or can no longer be committed (`ProposalQueue.repeat_lost`).
+    - Only `ProposalQueue` decides whether a write may be repeated. Other classes tell it what has happened.
     - The queue is in order of arrival. After an election, it waits until it is known which batches will return.
     - An unknown outcome is reported to the client as `Timeout` or `UnknownOutcome`, with the retry class AMBIGUOUS. If
       a proposal is rejected before any member has accepted it, the retry class is SAFE.
@@ -27,12 +28,14 @@ import msgspec
 
 from zetcd.common.keys.encryption import LOG
 from zetcd.common.scalars import Term
+from zetcd.common.version import LOG_VERSION_BUDGETS
 from zetcd.core.apply.batch_execution import error_body
 from zetcd.errors import (
     LeaderChanged,
     NoLeader,
     RequestTooManyRequests,
     Timeout,
+    UnknownOutcome,
     UserEmpty,
     ZetcdError,
     error_of,
@@ -46,8 +49,11 @@ from zetcd.messages.fence import Fence, FenceRequest
 from zetcd.messages.kv import CompactionRequest, PutRequest
 from zetcd.messages.limits import Budget
 from zetcd.messages.node import (
+    ActorRole,
     ApplyReached,
     ApplyResults,
+    LeaderInfo,
+    MemberTable,
     Proposal,
     ProposalBatch,
     Propose,
@@ -207,6 +213,7 @@ class ProposalQueue:
         self._retry_at = 0.0
         self._last_batch_id = 0
         self._last_arrival_number = 0
+        self._reconnect_count = 0
         self._term: Term = 0
         #: The ids of the bound batches of earlier terms that may still return to the queue.
         self._in_doubt: set[int] = set()
@@ -510,6 +517,33 @@ class ProposalQueue:
             front.append(self._waiting.popleft())
         self._waiting.extendleft(sorted(front, key=_arrival_number, reverse=True))
 
+    def record_leader(self, info: LeaderInfo) -> None:
+        """Record what the raft actor knows about the leader and the link to it."""
+        if info.term != self._term:
+            self.leader_changed(info.term)
+        elif info.reconnect_count != self._reconnect_count:
+            self._free_slots()
+        self._reconnect_count = info.reconnect_count
+        self.set_has_leader(is_known=bool(info.leader))
+        self.leader_accepts_bound = info.accepts_bound
+
+    def record_members(self, table: MemberTable, budget_of: Callable[[str], Budget]) -> None:
+        """Record the member table, which the apply actor sends once it has a store and knows this gateway."""
+        self.expects_all_results = True
+        self.budget_of = budget_of if table.log_version >= LOG_VERSION_BUDGETS else None
+
+    def record_restart(self, actor: ActorRole) -> None:
+        """Fail the requests in flight, because the raft or apply actor has lost them or their results."""
+        if actor is ActorRole.APPLY:
+            self.expects_all_results = False
+        name = actor.name.lower()
+        self.fail_proposed(
+            UnknownOutcome(f"the {name} actor restarted while the request was in flight")
+        )
+
+    def enable_fencing(self) -> None:
+        self.is_fencing = True
+
     def set_has_leader(self, *, is_known: bool) -> None:
         """Record whether a leader is currently known."""
         self._has_leader = is_known
@@ -536,9 +570,9 @@ class ProposalQueue:
         self._in_doubt = {
             key for key, batch in self._batches.items() if batch.is_bound and batch.term < term
         }
-        self.free_slots()
+        self._free_slots()
 
-    def free_slots(self) -> None:
+    def _free_slots(self) -> None:
         """Free all in-flight slots, so that lost proposals cannot block new ones. Their batches stay open."""
         self._slots_used = 0
         for batch in self._batches.values():

@@ -159,11 +159,6 @@ class ReadinessGate:
         self._defects = defects
         self._timeout_seconds = timeout_seconds + _AFTER_DEADLINE_SECONDS
         self.awaits_leader = awaits_leader
-        self.serving_state = ServingState()
-        #: Whether the member can serve every kind of request. If so, requests skip the gate's other checks.
-        self.is_clear = False
-        #: Whether the cluster is a primary and is not paused for a cutover.
-        self.is_primary = True
         #: Rejects a request on a standby. Each gateway overrides this to also make the client reconnect.
         self.send_to_primary: Callable[[Pending, ZetcdError], None] = replies.fail
         #: The time at which `advance` must next be called.
@@ -171,13 +166,22 @@ class ReadinessGate:
         self._held: list[_Waiter] = []
         #: The confirmations in progress. The value is True if the confirmation should wait for an election.
         self._tickets: dict[Pending, bool] = {}
+        self.serving_state = ServingState(self._wake_waiters)
+
+    @property
+    def is_clear(self) -> bool:
+        """Whether the member can serve every kind of request. If so, requests skip the gate's other checks."""
+        return self.serving_state.is_clear
+
+    @property
+    def is_primary(self) -> bool:
+        return self.serving_state.is_primary
 
     def changed(self) -> None:
-        """Re-evaluate the gate after the member's serving state (`serving_state`) has changed."""
-        self.is_primary = self.serving_state.obstacle(Requirement.PRIMARY) is None
-        self.is_clear = (
-            self.is_primary and self.serving_state.obstacle(Requirement.CURRENT_AT_VOTER) is None
-        )
+        """Re-evaluate the gate. Only a program that assigns to the attributes of `serving_state` needs this."""
+        self.serving_state.refresh()
+
+    def _wake_waiters(self) -> None:
         if self._held or self._tickets:
             self.due_at = 0.0
 

@@ -48,7 +48,7 @@ from zetcd.messages.cluster import (
 )
 from zetcd.messages.codec import encode
 from zetcd.messages.kv import ResponseHeader
-from zetcd.messages.node import ChangeMember, ChangeMemberRefused, MemberChanged
+from zetcd.messages.node import ChangeMember, ChangeMemberRefused, LeaderInfo, MemberChanged
 from zetcd.messages.raft import ConfChange, ConfChangeType
 
 #: Delay before retrying a change that failed with a transient error.
@@ -94,6 +94,9 @@ class MemberChanges:
         #: Whether this member has a leader. Nothing is sent without a leader, so if a request times out while waiting
         #: for a leader, it has had no effect.
         self.has_leader = False
+
+    def record_leader(self, info: LeaderInfo) -> None:
+        self.has_leader = bool(info.leader)
 
     def add(self, pending: Pending) -> None:
         """Queue a request to be sent in the current event loop iteration.

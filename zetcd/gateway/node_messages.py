@@ -6,14 +6,12 @@ from collections.abc import Callable
 from typing import Any, Final
 
 from zetcd.api.calls import Route, kinds_with
-from zetcd.common.version import LOG_VERSION_BUDGETS
 from zetcd.errors import (
     InvariantViolation,
     NoLeader,
     RequestTooManyRequests,
     TimeoutDueToLeaderFail,
     TimeoutWaitAppliedIndex,
-    UnknownOutcome,
     ZetcdError,
 )
 from zetcd.gateway.gate import Confirmation
@@ -159,17 +157,11 @@ class NodeMessageHandler:
 
     def _on_role_changed(self, message: RoleChanged, now: float) -> None:
         self._serving_state.record_role(message.record, message.index)
-        self._gate.changed()
 
     def _on_members(self, table: MemberTable, now: float) -> None:
-        self._queues.members = table
-        self._queues.proposals.expects_all_results = True
-        has_budgets = table.log_version >= LOG_VERSION_BUDGETS
-        self._queues.proposals.budget_of = self._limits.budgets.for_write if has_budgets else None
-        self._serving_state.is_listed_as_voter = any(
-            each.id == self._options.node_id and not each.is_learner for each in table.members
-        )
-        self._gate.changed()
+        self._queues.record_members(table)
+        voters = [each.id for each in table.members if not each.is_learner]
+        self._serving_state.record_membership(is_voter=self._options.node_id in voters)
 
     def _on_password_checked(self, checked: PasswordChecked, now: float) -> None:
         if not self.is_readable():
@@ -180,10 +172,18 @@ class NodeMessageHandler:
     def is_readable(self) -> bool:
         return self._serving_state.obstacle(Requirement.READING) is None
 
+    def store_replaced(self) -> None:
+        self.was_unreadable = True
+
+    def recheck_watchers_if_readable(self) -> None:
+        """Have the watchers authorized again, which was impossible while the store was unreadable."""
+        if self.was_unreadable and self.is_readable():
+            self.was_unreadable = False
+            self._queues.auth_interceptor.authorizer.request_recheck()
+
     def record_store(self) -> None:
         """Record the store's applied index, so that a replacement store is not read until it has caught up."""
         self._serving_state.record_applied(self._queues.reads.applied_index())
-        self._gate.changed()
 
     def not_sent(self, message: ToRaft | ToApply, now: float) -> None:
         """Treat a failed send as a rejection by the recipient, unless the message will be retried anyway."""
@@ -210,13 +210,12 @@ class NodeMessageHandler:
     def on_actor_started(self, neighbour: ActorRole, now: float) -> None:
         """Handle the restart of another actor. The restarted actor has lost its state and any unsent messages."""
         if neighbour is ActorRole.RAFT:
-            self._fail_proposals("raft")
+            self._fail_proposals(neighbour)
             self._queues.rounds.resend(now)
             self._queues.lease_forwarder.resend(now)
             self._queues.maintenance.raft_restarted(now)
         elif neighbour is ActorRole.APPLY:
-            self._queues.proposals.expects_all_results = False
-            self._fail_proposals("apply")
+            self._fail_proposals(neighbour)
             self.is_apply_busy = False
             self._queues.reads.apply_restarted()
             self._queues.maintenance.apply_restarted()
@@ -225,13 +224,11 @@ class NodeMessageHandler:
         elif neighbour is ActorRole.PASSWORD:
             self._queues.logins.password_restarted()
 
-    def _fail_proposals(self, actor: str) -> None:
+    def _fail_proposals(self, actor: ActorRole) -> None:
         """Fail all proposed requests, because ``actor`` has restarted. Their outcome is reported as unknown."""
-        self._queues.proposals.fail_proposed(
-            UnknownOutcome(f"the {actor} actor restarted while the request was in flight")
-        )
+        self._queues.proposals.record_restart(actor)
         self._queues.changes.fail_inflight(
-            f"the {actor} actor restarted while the membership change was in flight"
+            f"the {actor.name.lower()} actor restarted while the membership change was in flight"
         )
 
     def _on_read_index(self, message: ReadIndexResult, now: float) -> None:
@@ -252,8 +249,6 @@ class NodeMessageHandler:
     def _on_apply_reached(self, message: ApplyReached, now: float) -> None:
         """Resume all requests that were waiting for this index to be applied."""
         waited = self._queues.reads.reached(message.index)
-        if not self._gate.is_clear:
-            self._gate.changed()
         if waited:
             self._queues.quota.store_advanced()
         for pending in waited:
@@ -269,7 +264,7 @@ class NodeMessageHandler:
                     self._timeouts.is_compacting,
                     now,
                 )
-                self._timeouts.due_at = min(self._timeouts.due_at, lost_at)
+                self._timeouts.record_deadline(lost_at)
             else:
                 self._router.respond_with_members(pending)
 
@@ -283,22 +278,15 @@ class NodeMessageHandler:
 
     def _on_leader_info(self, info: LeaderInfo, now: float) -> None:
         """Record the current leader. Requests sent to a previous leader may have been lost."""
-        before, self._queues.info = self._queues.info, info
+        before = self._queues.info
+        self._queues.record_leader(info)
         self.leader_absence.record(now, has_leader=bool(info.leader))
         if before.leader and not info.leader and info.term > before.term:
             self.leader_absence.expect_successor(now)
         self._serving_state.record_raft(info)
         self.was_unreadable |= not self.is_readable()
-        self._gate.changed()
         if before.leader and info.leader != before.leader:
-            self._timeouts.leader_lost_at = now
-        if info.term != before.term:
-            self._queues.proposals.leader_changed(info.term)
-        elif info.reconnect_count != before.reconnect_count:
-            self._queues.proposals.free_slots()
-        self._queues.proposals.set_has_leader(is_known=bool(info.leader))
-        self._queues.proposals.leader_accepts_bound = info.accepts_bound
-        self._queues.changes.has_leader = bool(info.leader)
+            self._timeouts.record_leader_loss(now)
         if not info.leader:
             return
         if not self._serving_state.has_caught_up:
@@ -318,5 +306,4 @@ class NodeMessageHandler:
         The member may still be unable to vote.
         """
         if is_confirmed:
-            self._serving_state.has_caught_up = True
-            self._gate.changed()
+            self._serving_state.record_caught_up()

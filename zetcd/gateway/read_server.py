@@ -26,7 +26,7 @@ from typing import Final, cast
 
 from zetcd.common.scalars import Index, Revision, Term
 from zetcd.core.apply.alarms import load_alarms
-from zetcd.core.apply.standby_record import NO_RECORD, load_record
+from zetcd.core.apply.standby_record import load_record
 from zetcd.core.mvcc.backend import Backend, BackendSize
 from zetcd.core.mvcc.budget import Meter, response_bytes
 from zetcd.core.mvcc.encoded_keys import EncodedKeys
@@ -69,7 +69,6 @@ from zetcd.messages.node import ApplyWait
 from zetcd.messages.standby import (
     ClusterRoleRequest,
     GrantedTTLsRequest,
-    StandbyRecord,
     UsersRequest,
 )
 
@@ -243,11 +242,10 @@ class ReadServer:
             index = iteration.view.state.consistent_index
             self._serving_state.record_store(index)
             if index > self._serving_state.record_index:
-                self._record_role(load_record(transaction), index)
-            if index < self._serving_state.needed_index or not self._gate.is_clear:
-                self._gate.changed()
-                if self._is_forbidden():
-                    return
+                # The apply actor's notification of a new role may arrive later.
+                self._serving_state.record_role(load_record(transaction), index)
+            if self._is_forbidden():
+                return
             self._release(index)
             # Give half of the budget to reads that are already in progress, so that old and new reads cannot starve
             # each other.
@@ -269,12 +267,6 @@ class ReadServer:
                 self._space_checks.append((pending, check))
         except Exception as error:
             self._fail(pending, error, has_sent=True)
-
-    def _record_role(self, record: StandbyRecord, index: Index) -> None:
-        """Update the cluster's role from the store, because the apply actor's notification may arrive later."""
-        self._serving_state.record_role(record, index)
-        if record is not NO_RECORD:
-            self._gate.changed()
 
     def _is_forbidden(self) -> bool:
         return (

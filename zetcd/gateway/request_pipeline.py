@@ -181,15 +181,13 @@ class RequestPipeline:
     def set_backend(self, backend: Backend | None) -> None:
         """Set the store to read from. Reads are blocked while the store is None."""
         self._queues.reads.set_backend(backend)
-        self.gate.changed()
-        self.node.was_unreadable = True
+        self.node.store_replaced()
         self.authorizer.set_backend(backend)
         self.limits.set_backend(backend)
 
     def drain(self) -> None:
         """Stop accepting new requests. Requests that were already accepted are still processed."""
-        self.serving_state.is_stopping = True
-        self.gate.changed()
+        self.serving_state.record_stopping()
         self.stop_awaiting_leader()
 
     def stop_awaiting_leader(self) -> None:
@@ -257,7 +255,7 @@ class RequestPipeline:
 
     def begin_write_ids(self) -> None:
         """Record that requests may carry write ids from now on."""
-        self._queues.proposals.is_fencing = True
+        self._queues.proposals.enable_fencing()
 
     def applied_index(self) -> int:
         """Return the index of the last log entry applied to the store."""
@@ -283,9 +281,7 @@ class RequestPipeline:
         """Serve a bounded batch of reads and collect the outgoing messages."""
         if now >= self._timeouts.due_at:
             self._timeouts.expire(now)
-        if self.node.was_unreadable and self.node.is_readable():
-            # Watchers were not reauthorized while the store was unreadable.
-            self.node.was_unreadable, self.authorizer.has_changed = False, True
+        self.node.recheck_watchers_if_readable()
         if now >= self.gate.due_at:
             self.gate.advance(now)
         self.limits.send_rejections(now)
@@ -298,10 +294,7 @@ class RequestPipeline:
 
     def take_messages(self) -> tuple[list[ToRaft], list[ToApply]]:
         """Return the messages queued for the raft actor and the other actors since the last call, in order."""
-        to = self._queues
-        taken = to.to_raft, to.to_apply
-        to.to_raft, to.to_apply = [], []
-        return taken
+        return self._queues.take_messages()
 
     def wake_at(self) -> float:
         return min(

@@ -135,6 +135,21 @@ class RequestQueues:
         self.to_raft: list[ToRaft] = []
         self.to_apply: list[ToApply] = []
 
+    def record_leader(self, info: LeaderInfo) -> None:
+        self.info = info
+        self.proposals.record_leader(info)
+        self.changes.record_leader(info)
+
+    def record_members(self, table: MemberTable) -> None:
+        self.members = table
+        self.proposals.record_members(table, self.auth_interceptor.limits.budgets.for_write)
+
+    def take_messages(self) -> tuple[list[ToRaft], list[ToApply]]:
+        taken = self.to_raft, self.to_apply
+        self.to_raft = []
+        self.to_apply = []
+        return taken
+
     def header(self) -> ResponseHeader:
         """Return a response header with this member's current revision and term."""
         return ResponseHeader(self.reads.current_revision(), self.info.term)

@@ -242,7 +242,7 @@ class RequestRouter:
         checks.check_versions(pending.request, members)
         if members.write_refusal:
             raise CannotEncrypt(members.write_refusal)
-        self._queues.proposals.is_fencing = True
+        self._queues.proposals.enable_fencing()
         self._queues.proposals.add(pending)
 
     def _propose(self, pending: Pending) -> None:

@@ -48,6 +48,13 @@ class Timeouts:
     def record(self, pending: Pending) -> None:
         self.due_at = min(self.due_at, pending.deadline)
 
+    def record_deadline(self, deadline: float) -> None:
+        """Record that a request's deadline has been brought forward."""
+        self.due_at = min(self.due_at, deadline)
+
+    def record_leader_loss(self, now: float) -> None:
+        self.leader_lost_at = now
+
     def expire(self, now: float) -> None:
         """Fail every request whose deadline has passed."""
         earliest = float("inf")

@@ -24,7 +24,7 @@ Invariants
 
 from __future__ import annotations
 
-from collections.abc import Mapping
+from collections.abc import Callable, Mapping
 from enum import Enum
 from typing import Final
 
@@ -151,9 +151,18 @@ def sync_stall(own_seconds: float, quorum_seconds: float) -> str:
 
 
 class ServingState:
-    """The local state that determines whether a member may serve requests."""
+    """The local state that determines whether a member may serve requests.
 
-    def __init__(self) -> None:
+    Invariant: only this class assigns its attributes, so `is_clear` and `is_primary` are always current.
+    """
+
+    def __init__(self, on_change: Callable[[], None] | None = None) -> None:
+        """``on_change`` is called whenever a waiting request may have to be admitted or rejected."""
+        self._on_change = on_change
+        #: Whether the member can serve every kind of request.
+        self.is_clear = False
+        #: Whether the cluster is a primary and is not paused for a cutover.
+        self.is_primary = True
         self.info = LeaderInfo(0, 0, Role.FOLLOWER, serves_from=None)
         self.is_stopping = False
         #: The part of the member's data that the supervisor is repairing, or an empty string if no repair is in
@@ -191,7 +200,7 @@ class ServingState:
             )
         )
         serving_state.record_store(report.applied)
-        serving_state.repaired_part = report.condition.repair.part
+        serving_state.record_repair(report.condition.repair.part)
         return serving_state
 
     def record_raft(self, info: LeaderInfo) -> None:
@@ -200,22 +209,65 @@ class ServingState:
         if info.serves_from is not None:
             self.has_caught_up = True
             self.needed_index = max(self.needed_index, info.serves_from)
+        self.refresh()
 
     def record_store(self, index: Index | None) -> None:
         """Record the store's current index. Pass None if no store is open."""
         self.store_index = _NO_STORE if index is None else index
         self.needed_index = max(self.needed_index, self.store_index)
+        self._refresh_after_progress()
 
     def record_applied(self, index: Index) -> None:
         """Record that the apply actor has reached ``index``."""
         self.needed_index = max(self.needed_index, index)
         if self.store_index != _NO_STORE:
             self.store_index = max(self.store_index, index)
+        self._refresh_after_progress()
 
     def record_role(self, record: StandbyRecord, index: Index) -> None:
         """Record the cluster's role at ``index``. Older records from a store that is being rebuilt are ignored."""
-        if index >= self.record_index:
-            self.record, self.record_index = record, index
+        if index < self.record_index:
+            return
+        self.record_index = index
+        if record != self.record:
+            self.record = record
+            self.refresh()
+
+    def record_membership(self, *, is_voter: bool) -> None:
+        self.is_listed_as_voter = is_voter
+        self.refresh()
+
+    def record_caught_up(self) -> None:
+        self.has_caught_up = True
+        self.refresh()
+
+    def record_sync_stall(self, reason: str) -> None:
+        self.sync_stall = reason
+        self.refresh()
+
+    def record_repair(self, part: str) -> None:
+        self.repaired_part = part
+        self.refresh()
+
+    def record_aside(self, reason: str) -> None:
+        self.aside_reason = reason
+        self.refresh()
+
+    def record_stopping(self) -> None:
+        self.is_stopping = True
+        self.refresh()
+
+    def _refresh_after_progress(self) -> None:
+        """Refresh unless the member was clear and still is, because every read records the store's index."""
+        if not self.is_clear or self.store_index < self.needed_index:
+            self.refresh()
+
+    def refresh(self) -> None:
+        """Derive `is_clear` and `is_primary` again. Every ``record_`` method takes care of this."""
+        self.is_primary = self.obstacle(Requirement.PRIMARY) is None
+        self.is_clear = self.is_primary and self.obstacle(Requirement.CURRENT_AT_VOTER) is None
+        if self._on_change is not None:
+            self._on_change()
 
     def obstacle(self, need: Requirement) -> Obstacle | None:
         """Return the obstacle that blocks requests with the given `Requirement`, or None if they can be served."""

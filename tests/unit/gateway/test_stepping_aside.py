@@ -42,12 +42,12 @@ GET = pb.RangeRequest(key=b"k")
 
 
 def step_aside(stage, reason="it lags"):
-    stage.gateway.service.serving_state.aside_reason = reason
+    stage.gateway.service.serving_state.record_aside(reason)
     stage.gateway.update_redirection(stage.now)
 
 
 def repair(stage, part="store"):
-    stage.gateway.service.serving_state.repaired_part = part
+    stage.gateway.service.serving_state.record_repair(part)
     stage.gateway.update_redirection(stage.now)
 
 

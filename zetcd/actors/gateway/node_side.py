@@ -378,12 +378,11 @@ class GatewayActor(Actor, Generic[G]):
             self.mailbox.send(APPLY, HoldConfirmed(record.attempt))
 
     def _on_aside(self, reason: str, now: float) -> None:
-        self._core.service.serving_state.aside_reason = reason
+        self._core.service.serving_state.record_aside(reason)
         self._core.update_redirection(now)
 
     def _on_sync_stall(self, stall: SyncStall) -> None:
-        self._core.service.serving_state.sync_stall = stall.reason
-        self._core.service.gate.changed()
+        self._core.service.serving_state.record_sync_stall(stall.reason)
 
     def _on_positions(self, positions: WatchPositions) -> None:
         self._core.watches.record_positions(positions)
@@ -392,9 +391,7 @@ class GatewayActor(Actor, Generic[G]):
         self._core.watches.unread.make_room(wanted.body_bytes, now)
 
     def _on_repairing(self, repairing: Repairing, now: float) -> None:
-        service = self._core.service
-        service.serving_state.repaired_part = repairing.part or ""
-        service.gate.changed()
+        self._core.service.serving_state.record_repair(repairing.part or "")
         self._core.update_redirection(now)
         if repairing.part and not self._is_published:
             # The member table may not arrive for a long time. Accept clients now, so that they get an error instead of

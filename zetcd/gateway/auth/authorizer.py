@@ -83,6 +83,15 @@ class Authorizer:
             self.has_changed = True
         return permissions.is_enabled
 
+    def request_recheck(self) -> None:
+        """Have the watchers authorized again, as after a change of permissions."""
+        self.has_changed = True
+
+    def take_change(self) -> bool:
+        """Return whether permissions have changed since the last call."""
+        has_changed, self.has_changed = self.has_changed, False
+        return has_changed
+
     def reload(self) -> None:
         """Call `refresh` in a new transaction."""
         if self._backend is not None:

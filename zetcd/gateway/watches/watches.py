@@ -509,12 +509,9 @@ class Watches:
 
     def _follow_permissions(self) -> None:
         """Start reauthorizing all watchers if permissions have changed."""
-        guard = self._service.authorizer
-        if guard.has_changed:
-            guard.has_changed = False
-            if self._service.identity.is_enabled:
-                self._auth_version += 1
-                self._authorizing = self._authorize_all()
+        if self._service.authorizer.take_change() and self._service.identity.is_enabled:
+            self._auth_version += 1
+            self._authorizing = self._authorize_all()
 
     def _authorize_all(self) -> Iterator[None]:
         for session in list(self._sessions.values()):
