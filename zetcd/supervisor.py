@@ -31,7 +31,15 @@ from zetcd.actors.actor import (
 )
 from zetcd.actors.apply.entry_mark import EntryMark
 from zetcd.actors.apply.store_failures import distrust_store, retries_on_disk, take_report
-from zetcd.actors.parts import Part, Parts, ignore, plain, timed
+from zetcd.actors.parts import (
+    Part,
+    Parts,
+    handlers,
+    ignored,
+    on,
+    on_timed,
+    on_timed_from,
+)
 from zetcd.config import Config
 from zetcd.core.repair.policy import DamageReport
 from zetcd.errors import ExitCode
@@ -209,15 +217,15 @@ class Supervisor:
 
     def _own_part(self) -> Part:
         return Part(
-            {
-                ActorReport: self._on_report,
-                Hello: self._on_hello,
-                LeaderInfo: plain(self._on_leader),
-                ClusterView: plain(self._on_view),
-                DamageFound: timed(self._repairs.take),
-                PeerActive: timed(self._repairs.take),
-                Drained: ignore,
-            }
+            handlers(
+                on_timed_from(ActorReport, self._on_report),
+                on_timed_from(Hello, self._on_hello),
+                on(LeaderInfo, self._on_leader),
+                on(ClusterView, self._on_view),
+                on_timed(DamageFound, self._repairs.take),
+                on_timed(PeerActive, self._repairs.take),
+                ignored(Drained),
+            )
         )
 
     def _send(self, to: Address, message: Message) -> None:

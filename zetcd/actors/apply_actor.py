@@ -45,7 +45,12 @@ from zetcd.actors.apply.store_encryption import encryption_of
 from zetcd.actors.apply.store_moves import reported_budget
 from zetcd.actors.apply.store_opening import DamagedFiles, open_store
 from zetcd.actors.apply.store_upkeep import StoreMaintenance
-from zetcd.actors.parts import Part, Parts, plain
+from zetcd.actors.parts import (
+    Part,
+    Parts,
+    handlers,
+    on,
+)
 from zetcd.actors.run import ActorContext
 from zetcd.actors.slow_request_log import log_slow_apply
 from zetcd.actors.state_text import facts_of
@@ -271,14 +276,15 @@ class ApplyActor(Actor):
     def _list_parts(self) -> Parts:
         return Parts(
             Part(
-                {
-                    LeaderInfo: plain(lambda info: telemetry.set_term(info.term)),
-                    LivenessQuery: plain(
-                        lambda _: self.mailbox.send(RAFT, LivenessResponse(os.getpid()))
+                handlers(
+                    on(LeaderInfo, lambda info: telemetry.set_term(info.term)),
+                    on(
+                        LivenessQuery,
+                        lambda _: self.mailbox.send(RAFT, LivenessResponse(os.getpid())),
                     ),
-                    SnapshotLoad: plain(lambda load: self._load(load.snapshot)),
-                    ActorGone: plain(lambda _: self._handle_dead_reader()),
-                }
+                    on(SnapshotLoad, lambda load: self._load(load.snapshot)),
+                    on(ActorGone, lambda _: self._handle_dead_reader()),
+                )
             ),
             standby_part(self._standby, self._leader_tasks),
             responses_part(self._responses, self._applier, self.mailbox),

@@ -9,7 +9,7 @@ from __future__ import annotations
 
 from collections.abc import Callable, Iterable, Mapping
 from dataclasses import dataclass, field
-from typing import Any, Final
+from typing import Final, TypeVar, cast
 
 from zetcd.errors import InvariantViolation
 from zetcd.messages.base import Message
@@ -17,22 +17,41 @@ from zetcd.messages.node import MetricSample
 from zetcd.runtime.mailbox import Address
 
 #: A message handler, which is called with the sender, the message and the current time.
-Handler = Callable[[Address, Any, float], object]
+Handler = Callable[[Address, Message, float], object]
+#: A message type with its handler. The functions that build a row let the type checker see that the two match.
+Row = tuple[type[Message], Handler]
+M = TypeVar("M", bound=Message)
 NEVER: Final = float("inf")
 
 
-def plain(function: Callable[[Any], object]) -> Handler:
-    """Return a handler that calls ``function`` with just the message."""
-    return lambda _sender, message, _now: function(message)
+def on(kind: type[M], function: Callable[[M], object]) -> Row:
+    """Return a row that calls ``function`` with just the message."""
+    return on_timed_from(kind, lambda _sender, message, _now: function(message))
 
 
-def timed(function: Callable[[Any, float], object]) -> Handler:
-    """Return a handler that calls ``function`` with the message and the current time."""
-    return lambda _sender, message, now: function(message, now)
+def on_timed(kind: type[M], function: Callable[[M, float], object]) -> Row:
+    """Return a row that calls ``function`` with the message and the current time."""
+    return on_timed_from(kind, lambda _sender, message, now: function(message, now))
 
 
-def ignore(_sender: Address, _message: Message, _now: float) -> None:
-    """Ignore a message that requires no action."""
+def on_from(kind: type[M], function: Callable[[Address, M], object]) -> Row:
+    """Return a row that calls ``function`` with the sender and the message."""
+    return on_timed_from(kind, lambda sender, message, _now: function(sender, message))
+
+
+def on_timed_from(kind: type[M], function: Callable[[Address, M, float], object]) -> Row:
+    """Return a row that calls ``function`` with the sender, the message and the current time."""
+    return kind, cast(Handler, function)
+
+
+def ignored(kind: type[Message]) -> Row:
+    """Return a row for a message that requires no action."""
+    return kind, lambda _sender, _message, _now: None
+
+
+def handlers(*rows: Row) -> dict[type[Message], Handler]:
+    """Return a part's table of handlers."""
+    return dict(rows)
 
 
 @dataclass
@@ -69,10 +88,10 @@ class Parts:
 
     def handle(self, sender: Address, message: Message, now: float) -> None:
         """Pass a message to every part that handles its type. An unhandled message is a bug."""
-        handlers = self._handlers.get(type(message))
-        if handlers is None:
+        found = self._handlers.get(type(message))
+        if found is None:
             raise InvariantViolation(f"no handler for {type(message).__name__} from {sender}")
-        for handler in handlers:
+        for handler in found:
             handler(sender, message, now)
 
     def neighbour_started(self, neighbour: Address) -> None:

@@ -18,7 +18,14 @@ import msgspec
 import structlog
 
 from zetcd.actors.actor import APPLY, SNAPSHOT, SUPERVISOR, WAL, WATCH, Actor, gateway_addresses
-from zetcd.actors.parts import Part, Parts, ignore, plain
+from zetcd.actors.parts import (
+    Part,
+    Parts,
+    handlers,
+    ignored,
+    on,
+    on_from,
+)
 from zetcd.actors.raft.answer_route import ResponseRouter
 from zetcd.actors.raft.apply_feed import ApplyFeed
 from zetcd.actors.raft.aside import AsideCheck
@@ -239,50 +246,52 @@ class RaftActor(Actor):
 
     def _own_part(self) -> Part:
         return Part(
-            {
-                WalState: plain(self._on_wal_state),
-                ApplyState: plain(self._on_apply_state),
-                Applied: plain(self._on_applied),
-                LogReadResp: plain(self._on_log_read),
-                CheckpointMarked: plain(self._on_checkpoint_marked),
-                MemberTable: plain(self._on_member_table),
-                NameResolved: plain(self._on_name_resolved),
-                TransferLeader: plain(self._on_transfer),
-                ChangeMember: plain(self._on_change_member),
-                WatchInterest: plain(self._on_watch_interest),
-                RaftStatusRequest: lambda sender, request, _: self._on_status(sender, request),
-                ActorGone: ignore,
-            }
+            handlers(
+                on(WalState, self._on_wal_state),
+                on(ApplyState, self._on_apply_state),
+                on(Applied, self._on_applied),
+                on(LogReadResp, self._on_log_read),
+                on(CheckpointMarked, self._on_checkpoint_marked),
+                on(MemberTable, self._on_member_table),
+                on(NameResolved, self._on_name_resolved),
+                on(TransferLeader, self._on_transfer),
+                on(ChangeMember, self._on_change_member),
+                on(WatchInterest, self._on_watch_interest),
+                on_from(RaftStatusRequest, self._on_status),
+                ignored(ActorGone),
+            )
         )
 
     def _other_parts(self) -> list[Part]:
         reads, liveness, health = self._reads, self._liveness, self._health
-        carry = plain(self._on_comparison)
         return [
             Part(
-                {
-                    LeaderRequest: lambda sender, request, _: reads.forward_to_leader(
-                        sender, request
-                    ),
-                    LeaderResponse: plain(self._route.send),
-                },
+                handlers(
+                    on_from(LeaderRequest, reads.forward_to_leader),
+                    on(LeaderResponse, self._route.send),
+                ),
                 neighbour_started=reads.forget,
             ),
             Part(
-                {
-                    LivenessResponse: lambda sender, response, _: liveness.record_response(
-                        sender, response
-                    ),
-                    Repairing: plain(liveness.set_repairing),
-                }
+                handlers(
+                    on_from(LivenessResponse, liveness.record_response),
+                    on(Repairing, liveness.set_repairing),
+                )
             ),
             Part(
-                {
-                    NodeCondition: plain(health.set_condition),
-                    DowngradeProgress: plain(health.set_downgrade),
-                }
+                handlers(
+                    on(NodeCondition, health.set_condition),
+                    on(DowngradeProgress, health.set_downgrade),
+                )
             ),
-            Part({HashQuery: carry, HashReply: carry, DigestQuery: carry, DigestResult: carry}),
+            Part(
+                handlers(
+                    on(HashQuery, self._on_comparison),
+                    on(HashReply, self._on_comparison),
+                    on(DigestQuery, self._on_comparison),
+                    on(DigestResult, self._on_comparison),
+                )
+            ),
             Part(neighbour_started=self._aside.neighbour_started),
             Part(neighbour_started=self._cluster_clock.neighbour_started),
             self._snapshots.as_part(),

@@ -14,7 +14,12 @@ from random import Random
 from typing import Final
 
 from zetcd.actors.actor import APPLY, RAFT, SUPERVISOR, WAL, Actor, gateway_addresses
-from zetcd.actors.parts import Part, Parts, ignore
+from zetcd.actors.parts import (
+    Part,
+    Parts,
+    handlers,
+    ignored,
+)
 from zetcd.actors.repair.divergence_check import DivergenceCheck
 from zetcd.actors.repair.scrubber import Scrubber
 from zetcd.actors.repair.suspect_log import SuspectLog
@@ -209,7 +214,7 @@ class SnapshotActor(Actor):
             # List the store after the parts that read from it, so that it is closed last.
             store.as_part(),
             # These messages can be ignored, because each part retries its own lost proposals.
-            Part({ActorGone: ignore, ProposeRefused: ignore}),
+            Part(handlers(ignored(ActorGone), ignored(ProposeRefused))),
         )
 
     def wait_seconds(self, now: float) -> float:

@@ -24,7 +24,13 @@ from zetcd.actors.commit_delay import CommitDelay
 from zetcd.actors.disk_pressure import DiskPressure
 from zetcd.actors.downgrade import LogFormat
 from zetcd.actors.log_release import DEFAULT_RELEASE, LogReleaser, ReleaseOptions
-from zetcd.actors.parts import Part, Parts, ignore, plain
+from zetcd.actors.parts import (
+    Part,
+    Parts,
+    handlers,
+    ignored,
+    on,
+)
 from zetcd.actors.repair.log_repair import LogRepair
 from zetcd.actors.repair.unusable_log import UnusableLog, open_usable_log
 from zetcd.actors.run import ActorContext
@@ -282,16 +288,16 @@ class WalActor(Actor):
 
     def _own_part(self) -> Part:
         return Part(
-            {
-                LivenessQuery: plain(lambda _: self._reply(LivenessResponse(os.getpid()))),
-                CheckpointMark: plain(self._on_mark),
-                CheckpointsKept: plain(lambda kept: self._releaser.set_kept_index(kept.index)),
-                LogRelease: plain(lambda release: self._releaser.set_raft_index(release.index)),
-                MemberTable: plain(self._on_members),
-                ClusterVersion: plain(self._format.set_version),
-                LeaderInfo: ignore,
-                ActorGone: ignore,
-            }
+            handlers(
+                on(LivenessQuery, lambda _: self._reply(LivenessResponse(os.getpid()))),
+                on(CheckpointMark, self._on_mark),
+                on(CheckpointsKept, lambda kept: self._releaser.set_kept_index(kept.index)),
+                on(LogRelease, lambda release: self._releaser.set_raft_index(release.index)),
+                on(MemberTable, self._on_members),
+                on(ClusterVersion, self._format.set_version),
+                ignored(LeaderInfo),
+                ignored(ActorGone),
+            )
         )
 
     def _on_mark(self, mark: CheckpointMark) -> None:

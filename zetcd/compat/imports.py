@@ -81,6 +81,7 @@ MOVED = {
 }
 #: For each module that has been split, the modules that now contain its definitions.
 SPLIT = {
+    "zetcd.actors.parts": ("zetcd.compat.untyped_handlers",),
     "zetcd.core.membership.versions": ("zetcd.compat.old_peers",),
     "zetcd.gateway.etcd.endpoints": ("zetcd.gateway.etcd.console_files",),
     "zetcd.offline.lone_member": ("zetcd.health.survivor",),

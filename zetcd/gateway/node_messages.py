@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 from collections.abc import Callable
-from typing import Any, Final
+from typing import Final, TypeVar, cast
 
 from zetcd.api.calls import Route, kinds_with
 from zetcd.errors import (
@@ -67,6 +67,13 @@ class _Barrier(Message, frozen=True):
 
 
 _NEED_APPLY: Final = kinds_with(Route.MEMBER_TABLE, Route.LOGIN) | {_Barrier, Confirmation}
+_Handler = Callable[[Message, float], None]
+M = TypeVar("M", bound=Message)
+
+
+def _on(kind: type[M], handler: Callable[[M, float], None]) -> tuple[type[Message], _Handler]:
+    """Pair a message type with its handler, so that the type checker sees that the two match."""
+    return kind, cast(_Handler, handler)
 
 
 class NodeMessageHandler:
@@ -95,28 +102,30 @@ class NodeMessageHandler:
         self.was_unreadable = True
         self._handlers = self._table(queues)
 
-    def _table(self, to: RequestQueues) -> dict[type[Message], Callable[[Any, float], None]]:
-        return {
-            ApplyReached: self._on_apply_reached,
-            ApplyBusy: self._on_apply_busy,
-            AuditWritten: self._on_audit_written,
-            AuthChanged: self._on_auth_changed,
-            ClockOffset: self._on_clock_offset,
-            LeaderInfo: self._on_leader_info,
-            MemberTable: self._on_members,
-            PasswordChecked: self._on_password_checked,
-            RaftStatus: self._on_raft_status,
-            RoleChanged: self._on_role_changed,
-            ChangeMemberRefused: to.changes.refused,
-            LeaderResponse: to.lease_forwarder.on_response,
-            ProposeRefused: to.proposals.refused,
-            Defragmented: lambda each, _: to.maintenance.defragmented(each, to.info.term),
-            MemberChanged: lambda each, _: to.changes.changed(each, to.info.term),
-            OverviewResult: lambda each, _: to.overviews.on_response(each),
-            PasswordHashed: lambda each, _: to.logins.on_password_hashed(each),
-            SnapshotPart: lambda each, _: to.maintenance.snapshot_part(each, to.info.term),
-            TopResult: lambda each, _: to.top.on_response(each),
-        }
+    def _table(self, to: RequestQueues) -> dict[type[Message], _Handler]:
+        return dict(
+            [
+                _on(ApplyReached, self._on_apply_reached),
+                _on(ApplyBusy, self._on_apply_busy),
+                _on(AuditWritten, self._on_audit_written),
+                _on(AuthChanged, self._on_auth_changed),
+                _on(ClockOffset, self._on_clock_offset),
+                _on(LeaderInfo, self._on_leader_info),
+                _on(MemberTable, self._on_members),
+                _on(PasswordChecked, self._on_password_checked),
+                _on(RaftStatus, self._on_raft_status),
+                _on(RoleChanged, self._on_role_changed),
+                _on(ChangeMemberRefused, to.changes.refused),
+                _on(LeaderResponse, to.lease_forwarder.on_response),
+                _on(ProposeRefused, to.proposals.refused),
+                _on(Defragmented, lambda each, _: to.maintenance.defragmented(each, to.info.term)),
+                _on(MemberChanged, lambda each, _: to.changes.changed(each, to.info.term)),
+                _on(OverviewResult, lambda each, _: to.overviews.on_response(each)),
+                _on(PasswordHashed, lambda each, _: to.logins.on_password_hashed(each)),
+                _on(SnapshotPart, lambda each, _: to.maintenance.snapshot_part(each, to.info.term)),
+                _on(TopResult, lambda each, _: to.top.on_response(each)),
+            ]
+        )
 
     def step(self, message: Message, now: float) -> None:
         """Handle one message. The two most frequent message types bypass the dispatch table for speed."""

@@ -82,13 +82,8 @@ _BYTES_PER_COST: Final = 1_024
 #: been sent.
 _STARTS_MAX: Final = 3
 _ALL_KEYS: Final = RangeRequest(b"\0", b"\0")
-#: Handlers for the listing requests. They omit any keys that the caller is not allowed to read.
-_LISTS: Final[dict[type, Callable[..., Slices]]] = {
-    ChildrenRequest: children.list_children,
-    LeasePageRequest: records.list_lease_page,
-    SizesRequest: sizes.measure_children,
-    SearchRequest: search.search_keys,
-}
+#: The listing requests. They omit any keys that the caller is not allowed to read.
+_LISTS: Final = frozenset({ChildrenRequest, LeasePageRequest, SizesRequest, SearchRequest})
 
 #: A function that returns the budget for a read.
 BudgetOf = Callable[[Pending], Budget]
@@ -475,9 +470,20 @@ class ReadServer:
         if isinstance(request, HistoryRequest):
             return records.list_changes(iteration, request, meter)
         if type(request) in _LISTS:
-            readable = self._authorizer.readable(pending.caller)
-            return _LISTS[type(request)](iteration, request, meter, readable)
+            return self._list(pending, meter)
         return records.read_auth_info(iteration, cast(user_answers.AuthQuery, request))
+
+    def _list(self, pending: Pending, meter: Meter) -> Slices:
+        request = pending.request
+        readable = self._authorizer.readable(pending.caller)
+        if isinstance(request, ChildrenRequest):
+            return children.list_children(self._context, request, meter, readable)
+        if isinstance(request, LeasePageRequest):
+            return records.list_lease_page(self._context, request, meter, readable)
+        if isinstance(request, SizesRequest):
+            return sizes.measure_children(self._context, request, meter, readable)
+        assert isinstance(request, SearchRequest)
+        return search.search_keys(self._context, request, meter, readable)
 
     def _key_check(self, caller: Caller | None) -> records.KeyCheck | None:
         """Return a function that rejects keys the caller may not read, or None if the caller may read all keys."""

@@ -9,7 +9,7 @@ from typing import NamedTuple
 import msgspec
 
 from zetcd.actors.actor import RAFT, SNAPSHOT, WAL, gateway_addresses
-from zetcd.actors.parts import Part, timed
+from zetcd.actors.parts import Part, handlers, on_from, on_timed, on_timed_from
 from zetcd.config import Config
 from zetcd.config.shared import changed_settings
 from zetcd.messages.base import Message
@@ -60,15 +60,18 @@ class Monitoring:
 
     def as_part(self) -> Part:
         return Part(
-            {
-                ClusterView: timed(self._on_view),
-                MetricsRequest: lambda sender, request, _: self._send(
-                    sender, self._metrics(request.request_id)
+            handlers(
+                on_timed(ClusterView, self._on_view),
+                on_from(
+                    MetricsRequest,
+                    lambda sender, request: self._send(sender, self._metrics(request.request_id)),
                 ),
-                OverviewQuery: self._respond_overview,
-                TopQuery: lambda sender, _, now: self._traffic.record_request(sender, now),
-                GatewayTraffic: self._traffic.record_report,
-            },
+                on_timed_from(OverviewQuery, self._respond_overview),
+                on_timed_from(
+                    TopQuery, lambda sender, _, now: self._traffic.record_request(sender, now)
+                ),
+                on_timed_from(GatewayTraffic, self._traffic.record_report),
+            ),
             advance=self._advance,
         )
 

@@ -6,7 +6,7 @@ from collections.abc import Callable
 from typing import Final
 
 from zetcd.actors.actor import RAFT
-from zetcd.actors.parts import Part, plain
+from zetcd.actors.parts import Part, handlers, on
 from zetcd.common.name_lookup import LookupResult, NameLookups
 from zetcd.messages.base import Message
 from zetcd.messages.node import NameResolved, ResolveNames
@@ -28,7 +28,7 @@ class PeerNames:
         self._name_errors: dict[str, str] = {}
 
     def as_part(self) -> Part:
-        return Part({ResolveNames: plain(self._look_up)}, advance=self._advance)
+        return Part(handlers(on(ResolveNames, self._look_up)), advance=self._advance)
 
     def fileno(self) -> int:
         return self._names.fileno()

@@ -5,7 +5,14 @@ import pytest
 from tests.unit.actors.memory_cluster import MemoryCluster
 from zetcd.actors import apply_actor, raft_actor, wal_actor
 from zetcd.actors.actor import APPLY, RAFT, WAL
-from zetcd.actors.parts import NEVER, Part, Parts, plain, timed
+from zetcd.actors.parts import (
+    NEVER,
+    Part,
+    Parts,
+    handlers,
+    on,
+    on_timed,
+)
 from zetcd.errors import InvariantViolation
 from zetcd.messages.node import Drained, Hello, Propose, ReadIndex, Shutdown
 from zetcd.messages.storage import Appended, LogRead, StorageAppend, StorageApply
@@ -14,9 +21,9 @@ from zetcd.messages.storage import Appended, LogRead, StorageAppend, StorageAppl
 def test_every_part_that_takes_a_message_gets_it_in_order():
     seen = []
     parts = Parts(
-        Part({Drained: plain(seen.append)}),
+        Part(handlers(on(Drained, seen.append))),
         Part(),
-        Part({Drained: timed(lambda _, now: seen.append(now))}),
+        Part(handlers(on_timed(Drained, lambda _, now: seen.append(now)))),
     )
     parts.handle(RAFT, Drained(), 7.0)
     assert seen == [Drained(), 7.0]

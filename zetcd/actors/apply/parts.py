@@ -7,7 +7,14 @@ from zetcd.actors.apply.leader_duties import LeaderTasks
 from zetcd.actors.apply.members import Members
 from zetcd.actors.apply.pending_responses import PendingResponses
 from zetcd.actors.apply.standby import StandbyTasks
-from zetcd.actors.parts import NEVER, Part, plain, timed
+from zetcd.actors.parts import (
+    NEVER,
+    Part,
+    handlers,
+    on,
+    on_from,
+    on_timed,
+)
 from zetcd.core.apply import Applier
 from zetcd.messages.digest import DigestQuery
 from zetcd.messages.node import (
@@ -35,11 +42,11 @@ def responses_part(responses: PendingResponses, applier: Applier, mailbox: Mailb
             mailbox.send(neighbour, AuthChanged(applier.permissions.revision))
 
     return Part(
-        {
-            ApplyWait: lambda sender, wait, _: responses.waits.append((wait.index, sender)),
-            WatchInterest: plain(lambda interest: responses.watch(is_wanted=interest.is_wanted)),
-            DigestQuery: plain(responses.digest),
-        },
+        handlers(
+            on_from(ApplyWait, lambda sender, wait: responses.waits.append((wait.index, sender))),
+            on(WatchInterest, lambda interest: responses.watch(is_wanted=interest.is_wanted)),
+            on(DigestQuery, responses.digest),
+        ),
         neighbour_started=started,
     )
 
@@ -65,12 +72,14 @@ def standby_part(standby: StandbyTasks, duties: LeaderTasks) -> Part:
             standby.advance(now)
 
     return Part(
-        {
-            LeaderInfo: plain(on_leader),
-            HoldConfirmed: lambda sender, hold, _: standby.gateway_confirmed(sender, hold.attempt),
-            ReplicatorPresent: plain(standby.replicator_present),
-            ProposeRefused: plain(standby.refused),
-        },
+        handlers(
+            on(LeaderInfo, on_leader),
+            on_from(
+                HoldConfirmed, lambda sender, hold: standby.gateway_confirmed(sender, hold.attempt)
+            ),
+            on(ReplicatorPresent, standby.replicator_present),
+            on(ProposeRefused, standby.refused),
+        ),
         neighbour_started=started,
         advance=advance,
         wake_at=lambda: standby.confirm_at if standby.is_active else NEVER,
@@ -85,7 +94,7 @@ def leases_part(duties: LeaderTasks) -> Part:
             duties.raft_started()
 
     return Part(
-        {LeaderInfo: timed(duties.leader_changed), LeaderQuery: plain(duties.queries.step)},
+        handlers(on_timed(LeaderInfo, duties.leader_changed), on(LeaderQuery, duties.queries.step)),
         neighbour_started=started,
         advance=duties.advance,
         wake_at=lambda: 0.0 if duties.queries.has_more else duties.propose_at,
@@ -110,7 +119,7 @@ def members_part(members: Members, applier: Applier, duties: LeaderTasks) -> Par
             members.upgrade(now)
 
     return Part(
-        {LeaderInfo: plain(on_leader), RunningVersions: plain(members.record_versions)},
+        handlers(on(LeaderInfo, on_leader), on(RunningVersions, members.record_versions)),
         neighbour_started=started,
         advance=advance,
         wake_at=lambda: min(publication.next_timer(), _upgrade_at(members, applier, duties)),

@@ -13,7 +13,7 @@ from zetcd.actors.apply.pending_responses import PendingResponses
 from zetcd.actors.apply.store_conversion import StoreConversion
 from zetcd.actors.apply.store_encryption import StoreEncryption
 from zetcd.actors.apply.store_moves import memory_samples, moves_of
-from zetcd.actors.parts import Part, plain
+from zetcd.actors.parts import Part, handlers, on, on_timed_from
 from zetcd.actors.run import ActorContext
 from zetcd.core.apply import Applier
 from zetcd.messages.node import Defragment, MetricSample
@@ -56,7 +56,9 @@ class StoreMaintenance:
 
     def as_part(self) -> Part:
         return Part(
-            {Defragment: self._defragment, HistoryHold: plain(self._hold_history)},
+            handlers(
+                on_timed_from(Defragment, self._defragment), on(HistoryHold, self._hold_history)
+            ),
             neighbour_started=self._neighbour_started,
             advance=self._advance,
             wake_at=self._wake_at,

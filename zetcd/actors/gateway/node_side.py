@@ -31,7 +31,14 @@ from zetcd.actors.actor import (
 from zetcd.actors.defect_log import logged_defects
 from zetcd.actors.gateway.refusals import RefusalLog, refusal_metrics
 from zetcd.actors.gateway.tokens import tokens_of
-from zetcd.actors.parts import Part, Parts, ignore, plain, timed
+from zetcd.actors.parts import (
+    Part,
+    Parts,
+    handlers,
+    ignored,
+    on,
+    on_timed,
+)
 from zetcd.actors.run import ActorContext
 from zetcd.actors.slow_request_log import SlowRequestLog, slow_request_seconds
 from zetcd.actors.state_text import facts_of
@@ -323,17 +330,17 @@ class GatewayActor(Actor, Generic[G]):
 
     def _own_part(self) -> Part:
         return Part(
-            {
-                ActorGone: ignore,
-                LeaderInfo: timed(self._on_leader_info),
-                Repairing: timed(self._on_repairing),
-                StepAside: lambda _, aside, now: self._on_aside(aside.reason, now),
-                StoreReplaced: timed(self._on_store_replaced),
-                SyncStall: plain(self._on_sync_stall),
-                WatchPositions: plain(self._on_positions),
-                WatchRoomWanted: timed(self._on_room_wanted),
-                TrafficQuery: timed(self._on_traffic_query),
-            }
+            handlers(
+                ignored(ActorGone),
+                on_timed(LeaderInfo, self._on_leader_info),
+                on_timed(Repairing, self._on_repairing),
+                on_timed(StepAside, lambda aside, now: self._on_aside(aside.reason, now)),
+                on_timed(StoreReplaced, self._on_store_replaced),
+                on(SyncStall, self._on_sync_stall),
+                on(WatchPositions, self._on_positions),
+                on_timed(WatchRoomWanted, self._on_room_wanted),
+                on_timed(TrafficQuery, self._on_traffic_query),
+            )
         )
 
     def _on_store_replaced(self, message: StoreReplaced, now: float) -> None:

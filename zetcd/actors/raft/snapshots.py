@@ -8,7 +8,13 @@ import msgspec
 import structlog
 
 from zetcd.actors.actor import APPLY, SNAPSHOT
-from zetcd.actors.parts import NEVER, Part, plain, timed
+from zetcd.actors.parts import (
+    NEVER,
+    Part,
+    handlers,
+    on,
+    on_timed,
+)
 from zetcd.actors.raft.peers import Peers
 from zetcd.config import Config
 from zetcd.core.raft.raw_node import RawNode
@@ -44,11 +50,11 @@ class Snapshots:
 
     def as_part(self) -> Part:
         return Part(
-            {
-                SnapshotServer: plain(self._on_server),
-                SnapshotFetched: plain(self._on_fetched),
-                ApplyState: timed(self._on_apply_state),
-            },
+            handlers(
+                on(SnapshotServer, self._on_server),
+                on(SnapshotFetched, self._on_fetched),
+                on_timed(ApplyState, self._on_apply_state),
+            ),
             neighbour_started=self._neighbour_started,
         )
 

@@ -15,7 +15,12 @@ from __future__ import annotations
 from typing import Final
 
 from zetcd.actors.log_release import LogReleaser
-from zetcd.actors.parts import Part, plain, timed
+from zetcd.actors.parts import (
+    Part,
+    handlers,
+    on,
+    on_timed,
+)
 from zetcd.common.scalars import Index, NodeID
 from zetcd.core.repair.policy import PERSISTENT_ERROR_SECONDS
 from zetcd.core.wal.segment import parse_segment_name
@@ -61,7 +66,9 @@ class LogRepair:
 
     def as_part(self) -> Part:
         return Part(
-            {DamageFound: timed(self._on_damage), CheckpointVerified: plain(self._on_verified)}
+            handlers(
+                on_timed(DamageFound, self._on_damage), on(CheckpointVerified, self._on_verified)
+            )
         )
 
     def _on_damage(self, damage: DamageFound, now: float) -> None:

@@ -12,7 +12,7 @@ from __future__ import annotations
 from collections.abc import Callable
 from typing import Final
 
-from zetcd.actors.parts import Part, plain
+from zetcd.actors.parts import Part, handlers, on
 from zetcd.config import Config
 from zetcd.messages.damage import DamageFound
 from zetcd.messages.damage import Part as DamagedPart
@@ -40,7 +40,7 @@ class SuspectLog:
         self._last_suspect = ""
 
     def as_part(self) -> Part:
-        return Part({LogSize: plain(self._on_log_size)})
+        return Part(handlers(on(LogSize, self._on_log_size)))
 
     def record_result(self, result: DigestResult) -> None:
         if self._index and self._segments and result.confirms(self._node_id, self._index):

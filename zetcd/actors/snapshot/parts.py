@@ -8,7 +8,14 @@ from pathlib import Path
 from typing import Final
 
 from zetcd.actors.actor import APPLY, RAFT, WAL
-from zetcd.actors.parts import Part, ignore, plain, timed
+from zetcd.actors.parts import (
+    Part,
+    handlers,
+    ignored,
+    on,
+    on_timed,
+    on_timed_from,
+)
 from zetcd.actors.repair.divergence_check import DivergenceCheck
 from zetcd.actors.repair.scrubber import Scrubber
 from zetcd.actors.run import ActorContext
@@ -57,13 +64,13 @@ def comparison_part(check: DivergenceCheck, store: StoreView) -> Part:
             check.members_changed(now)
 
     return Part(
-        {
-            LeaderInfo: timed(check.leader_info),
-            HashQuery: timed(check.query),
-            HashReply: timed(check.handle_response),
-            DigestResult: plain(check.result),
-            MemberTable: on_members,
-        },
+        handlers(
+            on_timed(LeaderInfo, check.leader_info),
+            on_timed(HashQuery, check.query),
+            on_timed(HashReply, check.handle_response),
+            on(DigestResult, check.result),
+            on_timed_from(MemberTable, on_members),
+        ),
         advance=lambda now: check.advance(store.backend, now),
         wake_at=check.wake_at,
         metrics=check.metrics,
@@ -81,7 +88,7 @@ def compaction_part(setting: ActorContext, store: StoreView) -> Part:
         send_to_raft=partial(mailbox.send, RAFT),
     )
     return Part(
-        {LeaderInfo: plain(compaction.leader_info)},
+        handlers(on(LeaderInfo, compaction.leader_info)),
         advance=lambda now: compaction.advance(store.backend, now),
         wake_at=compaction.wake_at,
         facts=compaction.facts,
@@ -91,7 +98,7 @@ def compaction_part(setting: ActorContext, store: StoreView) -> Part:
 def quota_part(space: SpaceMonitor, store: StoreView) -> Part:
     """Return the actor part that forecasts when the store will be full and clears the NOSPACE alarm."""
     return Part(
-        {AlarmRequest: plain(space.disarm)},
+        handlers(on(AlarmRequest, space.disarm)),
         advance=lambda now: space.advance(store.backend, now),
         wake_at=space.wake_at,
         metrics=space.metrics,
@@ -106,11 +113,11 @@ def checkpoint_part(checkpointer: Checkpointer, store: StoreView) -> Part:
 
     store.before_close.append(checkpointer.before_store_close)
     return Part(
-        {
-            LogSize: plain(checkpointer.log_size),
-            CheckpointMarked: plain(checkpointer.marked),
-            CheckpointNeeded: plain(on_wanted),
-        },
+        handlers(
+            on(LogSize, checkpointer.log_size),
+            on(CheckpointMarked, checkpointer.marked),
+            on(CheckpointNeeded, on_wanted),
+        ),
         neighbour_started=lambda each: checkpointer.wal_started() if each == WAL else None,
         advance=lambda now: checkpointer.advance(store.source, now),
         wake_at=checkpointer.wake_at,
@@ -129,7 +136,7 @@ def client_snapshot_part(snapshots: Backups, store: StoreView, clock: Clock) -> 
     """Return the actor part that creates snapshots for clients."""
     store.before_close.append(lambda: snapshots.store_closed(clock.now()))
     return Part(
-        {SnapshotRead: snapshots.read},
+        handlers(on_timed_from(SnapshotRead, snapshots.read)),
         neighbour_started=snapshots.forget,
         advance=lambda now: snapshots.advance(store.source, now),
         wake_at=snapshots.wake_at,
@@ -161,7 +168,7 @@ def history_hold_part(mailbox: Mailbox, *readers: Checkpointer | Backups) -> Par
 def transfer_part(transfer: SnapshotTransfer) -> Part:
     """Return the actor part that sends checkpoints to peers and fetches them from the leader."""
     return Part(
-        {SnapshotFetch: lambda _, fetch, now: transfer.fetch(fetch.offer, now)},
+        handlers(on_timed(SnapshotFetch, lambda fetch, now: transfer.fetch(fetch.offer, now))),
         neighbour_started=lambda each: transfer.raft_started() if each == RAFT else None,
         advance=transfer.advance,
         wake_at=transfer.wake_at,
@@ -181,19 +188,22 @@ def old_port_part(transfer: SnapshotTransfer, follow: Callable[[MemberTable], bo
         if sender == APPLY and follow is not None and follow(table):
             transfer.raft_started()
 
-    return Part({MemberTable: on_members})
+    return Part(handlers(on_timed_from(MemberTable, on_members)))
 
 
 def lanes_part(lanes: SnapshotLanes | None) -> Part:
     """Return the actor part that routes snapshot transfers through the peer port."""
     if lanes is None:
-        return Part({SnapshotFrame: ignore})
+        return Part(handlers(ignored(SnapshotFrame)))
 
     def on_members(sender: Address, table: MemberTable, _now: float) -> None:
         if sender == RAFT:
             lanes.set_members(table)
 
-    return Part({SnapshotFrame: plain(lanes.enqueue), MemberTable: on_members}, close=lanes.close)
+    return Part(
+        handlers(on(SnapshotFrame, lanes.enqueue), on_timed_from(MemberTable, on_members)),
+        close=lanes.close,
+    )
 
 
 def disk_parts(directory: Path, removals: GradualFileSystem) -> list[Part]:
@@ -207,12 +217,12 @@ def disk_parts(directory: Path, removals: GradualFileSystem) -> list[Part]:
 
     return [
         Part(
-            {StoreReplaced: lambda _sender, _message, now: replaced.store_replaced(now)},
+            handlers(on_timed(StoreReplaced, lambda _message, now: replaced.store_replaced(now))),
             advance=replaced.advance,
             wake_at=replaced.wake_at,
         ),
         Part(
-            {LogSize: plain(on_log_size)},
+            handlers(on(LogSize, on_log_size)),
             advance=lambda now: removals.advance(now, pause_seconds),
             wake_at=removals.wake_at,
         ),
@@ -232,7 +242,7 @@ def scrubber_part(scrubber: Scrubber, store: StoreView, clock: Clock) -> Part:
         scrubber.advance(now)
 
     return Part(
-        {LogSize: timed(scrubber.log_size)},
+        handlers(on_timed(LogSize, scrubber.log_size)),
         neighbour_started=started,
         advance=advance,
         wake_at=scrubber.wake_at,

@@ -6,7 +6,7 @@ from collections.abc import Callable
 from typing import NamedTuple
 
 from zetcd.actors.actor import APPLY, RAFT
-from zetcd.actors.parts import Part, plain
+from zetcd.actors.parts import Part, handlers, on, on_timed_from
 from zetcd.core.mvcc.backend import Backend
 from zetcd.messages.node import MemberTable, StoreReplaced
 from zetcd.runtime.files.checkpoint_tables import CheckpointSource
@@ -41,7 +41,9 @@ class StoreView:
 
     def as_part(self) -> Part:
         return Part(
-            {MemberTable: self._on_members, StoreReplaced: plain(self._on_replaced)},
+            handlers(
+                on_timed_from(MemberTable, self._on_members), on(StoreReplaced, self._on_replaced)
+            ),
             neighbour_started=self._neighbour_started,
             close=self._close,
         )

@@ -8,7 +8,7 @@ value consists of the header alone.
 from __future__ import annotations
 
 from collections.abc import Callable
-from typing import Final
+from typing import Final, TypeVar, cast
 
 from msgspec.structs import replace
 
@@ -64,6 +64,15 @@ def key_value(kv: KeyValue) -> kv_pb2.KeyValue:
     )
 
 
+_Encoder = Callable[[Message], bytes]
+M = TypeVar("M", bound=Message)
+
+
+def _encoder(kind: type[M], encode: Callable[[M], bytes]) -> tuple[type[Message], _Encoder]:
+    """Pair a response type with its encoder, so that the type checker sees that the two match."""
+    return kind, cast(_Encoder, encode)
+
+
 class ResponseEncoder:
     """Encodes a member's responses.
 
@@ -81,18 +90,20 @@ class ResponseEncoder:
         self._last_revision: Revision = 0
         self._last_term: Term = 0
         self._last_header = b""
-        self._encoders: dict[type[Message], Callable[..., bytes]] = {
-            PutResponse: self.put,
-            RangeResponse: self.range,
-            DeleteRangeResponse: self.delete_range,
-            TxnResponse: self.txn,
-            LeaseKeepAliveResponse: self.lease_keep_alive,
-            StatusResponse: self._status,
-            HashKVResponse: self._hash_kv,
-            DowngradeResponse: self._downgrade,
-            DefragmentResponse: self._without_header,
-            MoveLeaderResponse: self._without_header,
-        }
+        self._encoders = dict(
+            [
+                _encoder(PutResponse, self.put),
+                _encoder(RangeResponse, self.range),
+                _encoder(DeleteRangeResponse, self.delete_range),
+                _encoder(TxnResponse, self.txn),
+                _encoder(LeaseKeepAliveResponse, self.lease_keep_alive),
+                _encoder(StatusResponse, self._status),
+                _encoder(HashKVResponse, self._hash_kv),
+                _encoder(DowngradeResponse, self._downgrade),
+                _encoder(DefragmentResponse, self._without_header),
+                _encoder(MoveLeaderResponse, self._without_header),
+            ]
+        )
 
     def encode(self, response: Message) -> bytes:
         """Encode a zetcd response as the corresponding etcd protobuf message."""
