@@ -1,4 +1,4 @@
-"""The synchronous client. Threads that are waiting for responses take turns handling the connection's I/O.
+"""The blocking `Client`. Threads that are waiting for responses take turns handling the connection's I/O.
 
 Invariants
     - The session and transport are only accessed with the mutex held, and no thread blocks while holding it.

@@ -50,7 +50,8 @@ def advise_on_full_disk(directory: Path, advice: str) -> Iterator[None]:
         failure = (
             disk_failure(error, directory / TABLES_NAME) if isinstance(error, lmdb.Error) else error
         )
-        for reason in map(os.strerror, (errno.ENOSPC, errno.EDQUOT)):
-            if reason in str(failure):
-                raise DiskFailed(f"{reason} in {directory.parent}; {advice}") from error
+        cause = None if failure is None else failure.__cause__
+        if isinstance(cause, OSError) and is_out_of_space(cause):
+            reason = os.strerror(cause.errno or errno.ENOSPC)
+            raise DiskFailed(f"{reason} in {directory.parent}; {advice}") from cause
         raise

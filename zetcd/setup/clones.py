@@ -101,7 +101,10 @@ def _member_that_runs_twice(
     new: Mapping[str, HostPort],
     local: Verdict | None,
 ) -> str:
-    """Return the name of the member at ``address`` if a second copy has its new address, or else an empty string."""
+    """Return the name of the member that answers at the old ``address``, if it also runs at its new address.
+
+    Return an empty string if no member of this cluster answers, or if both addresses may lead to the same process.
+    """
     there = _verdict_at(host, config, address)
     if there is None or (local and local.cluster_id not in ("", there.cluster_id)):
         return ""
@@ -114,12 +117,23 @@ def _member_that_runs_twice(
             _is_local(address) or (local.voters > 1 and local.leader == there.leader != "")
         )
         return "" if is_itself else name
-    twin = _verdict_at(host, config, new[name]) if _if_listening(new[name]) else None
-    if twin is None or twin.seen_by != there.seen_by or _leadership(twin) == _leadership(there):
-        return ""
+    return name if _are_two_copies(host, config, address, new[name], there) else ""
+
+
+def _are_two_copies(
+    host: Host, config: Config, old: HostPort, new: HostPort, at_old: Verdict
+) -> bool:
+    """Return whether one member answers at both addresses, but with different leaders or terms."""
+    at_new = _verdict_at(host, config, new) if _if_listening(new) else None
+    if (
+        at_new is None
+        or at_new.seen_by != at_old.seen_by
+        or _leadership(at_new) == _leadership(at_old)
+    ):
+        return False
     # One machine can have both addresses, and its leader may have changed between the two requests.
-    again = _verdict_at(host, config, address)
-    return name if again and _leadership(again) == _leadership(there) else ""
+    again = _verdict_at(host, config, old)
+    return again is not None and _leadership(again) == _leadership(at_old)
 
 
 def _leadership(verdict: Verdict) -> tuple[str, int]:

@@ -32,8 +32,12 @@ RESPONSE_SECONDS_MAX: Final = 2.0
 _PATH_COLUMN: Final = 7
 #: The process, user and group ids of a Unix socket's peer.
 _CREDENTIALS: Final = struct.Struct("iII")
-_SILENT: Final = "running, but did not respond"
-_PAUSED: Final = "paused by a signal"
+
+
+class _Silence(str):
+    """The reason given for a node whose process exists. A fourth field would break programs that unpack a reply."""
+
+    __slots__ = ()
 
 
 class NodeReply(NamedTuple):
@@ -48,7 +52,7 @@ class NodeReply(NamedTuple):
     @property
     def is_silent(self) -> bool:
         """Whether the node's process exists, but did not respond."""
-        return self.reason.startswith((_SILENT, _PAUSED))
+        return isinstance(self.reason, _Silence)
 
 
 def query_status(
@@ -133,7 +137,7 @@ def _diagnose_timeout(path: Path, seconds: float) -> str:
     """Diagnose a timeout by checking whether a process is listening on the socket and what state it is in."""
     import psutil  # noqa: PLC0415 - as zmq above
 
-    silent = f"{_SILENT} within {seconds:g} s: it is either hung or overloaded"
+    silent = f"running, but did not respond within {seconds:g} s: it is either hung or overloaded"
     try:
         with system_socket(AF_UNIX) as probe:
             probe.setblocking(False)
@@ -144,14 +148,16 @@ def _diagnose_timeout(path: Path, seconds: float) -> str:
         state = psutil.Process(pid).status()
     except (BlockingIOError, psutil.Error):
         # Either the listen backlog is full or the process is in another container.
-        return silent
+        return _Silence(silent)
     except PermissionError:
         return _no_permission(path)
     except OSError:
         return f"not running: no process is listening on {path}"
     if state == psutil.STATUS_STOPPED:
-        return f"{_PAUSED}: resume process {pid} and its descendants with kill -CONT"
-    return f"{silent} (process {pid}: {state})"
+        return _Silence(
+            f"paused by a signal: resume process {pid} and its descendants with kill -CONT"
+        )
+    return _Silence(f"{silent} (process {pid}: {state})")
 
 
 def _no_permission(path: Path) -> str:

@@ -192,7 +192,7 @@ def refuse_etcd_volume(config: Config) -> None:
         LauncherError: the data directory contains etcd's data and no import of it.
     """
     if not contains_log(config.wal_dir) and has_etcd_data(Path(config.data_dir)):
-        advice = import_advice(config).partition("   and then start")[0]
+        advice = import_advice(config, includes_start=False)
         raise LauncherError(
             f"data-dir {config.data_dir} contains etcd data. {advice}   in a container with this image and volume "
             "(docker compose run --rm --entrypoint env SERVICE zetcdutl import ...), and then start this service "

@@ -114,7 +114,7 @@ def has_etcd_log(directory: Path) -> bool:
     )
 
 
-def import_advice(config: Config) -> str:
+def import_advice(config: Config, *, includes_start: bool = True) -> str:
     """Return instructions for importing every etcd member into a single new cluster.
 
     Neither source of the member list is reliable, so any disagreement is shown. etcd ignores the ``initial-…`` settings
@@ -137,10 +137,8 @@ def import_advice(config: Config) -> str:
         name = unique_name(own, [each.name for each in voters])
         other = f"   or, only if initial-cluster is the right list: {command}" if warning else ""
         command = _command(config, name, initial_cluster_of(voters), _token(config, voters)) + other
-    destination = Path(config.data_dir, IMPORTED)
-    return (
-        f"{warning}To import the data, run: {command}   and then start with data-dir {destination}"
-    )
+    start = f"   and then start with data-dir {Path(config.data_dir, IMPORTED)}"
+    return f"{warning}To import the data, run: {command}{start if includes_start else ''}"
 
 
 def _disagreement(config: Config, voters: tuple[EtcdMember, ...]) -> str:

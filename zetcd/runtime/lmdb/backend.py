@@ -538,4 +538,4 @@ def _raise_write_error(error: lmdb.Error, file: Path) -> NoReturn:
     failure = disk_failure(error, file)
     if failure is None:
         raise error
-    raise failure from error
+    raise failure

@@ -60,7 +60,10 @@ def disk_failure(error: lmdb.Error, file: Path) -> DiskFailed | None:
     if error.code <= 0 or error.code in _PROCESS_ERRORS:
         return None
     number = (_test_write_errno(file) if error.code == errno.EIO else 0) or error.code
-    return DiskFailed(describe_error(OSError(number, os.strerror(number), str(file))))
+    cause = OSError(number, os.strerror(number), str(file))
+    failure = DiskFailed(describe_error(cause))
+    failure.__cause__ = cause
+    return failure
 
 
 def _test_write_errno(file: Path) -> int:
