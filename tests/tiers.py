@@ -81,7 +81,7 @@ OVERLAPPING = {
     f"{_MEMORY}::test_a_small_store_leaves_room_for_lists_and_a_backlog[256": (
         f"{_MEMORY}::test_a_small_store_leaves_room_for_lists_and_a_backlog[512"
     ),
-    f"{_MEMORY}::test_a_follower_with_the_minimum": "tests/unit/runtime/lmdb/test_memory_budget.py",
+    f"{_MEMORY}::test_a_follower_with_the_minimum": "tests/unit/runtime/test_memory_budget.py",
     f"{_MEMORY}::test_a_store_is_in_memory_after_a_snapshot": "tests/unit/actors/apply/test_store_moves.py",
     "tests/manual/test_own_authority.py": "tests/manual/test_manual.py",
     "tests/manual/test_roll_back.py": f"{_UPGRADE}[0.7.0]",

@@ -28,8 +28,8 @@ from zetcd.client import Client, put, version
 from zetcd.commands.zetcdutl.main import run
 from zetcd.config.sections import MIB
 from zetcd.errors import ZetcdError
-from zetcd.runtime.lmdb.memory_budget import reserve_bytes
 from zetcd.runtime.lmdb.memory_directory import default_bases
+from zetcd.runtime.memory_budget import reserve_bytes
 from zetcd.setup.install import print_memory_budget
 
 pytestmark = [pytest.mark.integration, pytest.mark.timeout(300)]

@@ -48,7 +48,7 @@ LOST_LEADERS: Final = (
         "a lease runs out while its renewals wait for a follower to catch up",
         (
             Edit(
-                "zetcd/actors/apply/leader_duties.py",
+                "zetcd/actors/apply/leader_tasks.py",
                 "is_provisional=not self._has_caught_up()",
                 "is_provisional=False",
             ),

@@ -158,7 +158,7 @@ READS: Final = (
                 "",
             ),
             Edit(
-                "zetcd/actors/apply/leader_duties.py",
+                "zetcd/actors/apply/leader_tasks.py",
                 "self._applier.role.is_restricted:\n            lessor.demote()\n",
                 "self._applier.role.is_restricted:\n            pass\n",
             ),

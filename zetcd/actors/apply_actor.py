@@ -32,7 +32,7 @@ from zetcd.actors.actor import (
 )
 from zetcd.actors.apply.background_work import Store
 from zetcd.actors.apply.entry_mark import EntryMark
-from zetcd.actors.apply.leader_duties import LeaderTasks
+from zetcd.actors.apply.leader_tasks import LeaderTasks
 from zetcd.actors.apply.log_lines import AlarmLog, log_auth_changes
 from zetcd.actors.apply.long_entry import Interrupted, LongEntry
 from zetcd.actors.apply.members import Members

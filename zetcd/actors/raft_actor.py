@@ -26,7 +26,6 @@ from zetcd.actors.parts import (
     on,
     on_from,
 )
-from zetcd.actors.raft.answer_route import ResponseRouter
 from zetcd.actors.raft.apply_feed import ApplyFeed
 from zetcd.actors.raft.aside import AsideCheck
 from zetcd.actors.raft.cluster_clock import ClusterClock
@@ -40,13 +39,14 @@ from zetcd.actors.raft.new_log import NewLogNotice
 from zetcd.actors.raft.peers import Peers
 from zetcd.actors.raft.proposals import Proposals
 from zetcd.actors.raft.reads import Reads
+from zetcd.actors.raft.response_router import ResponseRouter
 from zetcd.actors.raft.setting import error_number, raft_options
 from zetcd.actors.raft.short_log import refuse_short_log
 from zetcd.actors.raft.snapshots import Snapshots
 from zetcd.actors.raft.ticker import Ticker
 from zetcd.actors.raft.versions import PeerVersions
 from zetcd.actors.raft.wal_feed import WalFeed
-from zetcd.actors.repair.admitters import PeerActivity
+from zetcd.actors.repair.peer_activity import PeerActivity
 from zetcd.actors.run import ActorContext
 from zetcd.actors.state_text import facts_of
 from zetcd.common.scalars import NodeID
@@ -111,8 +111,8 @@ from zetcd.messages.storage import (
     LogReadResp,
     WalState,
 )
-from zetcd.runtime.lmdb.memory_budget import wal_window_bytes
 from zetcd.runtime.mailbox import Address
+from zetcd.runtime.memory_budget import wal_window_bytes
 from zetcd.runtime.peers.lane_monitor import LinkState
 from zetcd.runtime.peers.links import (
     KIND_CONTROL,

@@ -28,8 +28,8 @@ from zetcd.messages.node import ActorRole
 from zetcd.runtime.clock import Clock, SystemClock
 from zetcd.runtime.files.disk_errors import describe_error
 from zetcd.runtime.files.durable import ReadFailed
-from zetcd.runtime.lmdb.memory_budget import fit_batches
 from zetcd.runtime.mailbox import Address, Mailbox, ZmqMailbox
+from zetcd.runtime.memory_budget import fit_batches
 from zetcd.runtime.processes.crash_log import report_crash
 from zetcd.runtime.processes.memory import Memory
 from zetcd.runtime.processes.process import (

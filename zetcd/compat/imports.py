@@ -17,6 +17,10 @@ if TYPE_CHECKING:
 #: Maps old module paths to new ones. An entry for a package also applies to its submodules, and the resulting path may
 #: itself be remapped.
 MOVED = {
+    "zetcd.actors.apply.leader_duties": "zetcd.actors.apply.leader_tasks",
+    "zetcd.actors.raft.answer_route": "zetcd.actors.raft.response_router",
+    "zetcd.actors.repair.admitters": "zetcd.actors.repair.peer_activity",
+    "zetcd.runtime.lmdb.memory_budget": "zetcd.runtime.memory_budget",
     "zetcd.actors.apply.answers": "zetcd.actors.apply.pending_responses",
     "zetcd.actors.snapshot.divergence_check": "zetcd.actors.repair.divergence_check",
     "zetcd.actors.snapshot.scrubber": "zetcd.actors.repair.scrubber",

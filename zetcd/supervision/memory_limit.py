@@ -6,7 +6,7 @@ import structlog
 
 from zetcd.config import Config
 from zetcd.config.sections import MIB
-from zetcd.runtime.lmdb.memory_budget import catch_up_bytes
+from zetcd.runtime.memory_budget import catch_up_bytes
 from zetcd.runtime.processes.memory import Memory
 
 

@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 from zetcd.actors.actor import GATEWAY_ROLES, RAFT, WATCH
-from zetcd.actors.apply.leader_duties import LeaderTasks
+from zetcd.actors.apply.leader_tasks import LeaderTasks
 from zetcd.actors.apply.members import Members
 from zetcd.actors.apply.pending_responses import PendingResponses
 from zetcd.actors.apply.standby import StandbyTasks

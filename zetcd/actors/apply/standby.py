@@ -9,7 +9,7 @@ import zmq
 from msgspec.structs import replace
 
 from zetcd.actors.actor import gateway_addresses
-from zetcd.actors.apply.leader_duties import LeaderTasks
+from zetcd.actors.apply.leader_tasks import LeaderTasks
 from zetcd.actors.apply.proposer import Proposer
 from zetcd.actors.state_text import role_facts
 from zetcd.common.version import LOG_VERSION_STANDBY, first_release_with

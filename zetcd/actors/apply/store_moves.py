@@ -19,8 +19,8 @@ from zetcd.core.mvcc.backend import Table
 from zetcd.messages.node import MetricSample
 from zetcd.runtime.files.background import in_background
 from zetcd.runtime.lmdb.defragmentation import DefragmentableStore
-from zetcd.runtime.lmdb.memory_budget import with_growth
 from zetcd.runtime.lmdb.placement import STORE_BYTES_MIN, MemoryPlacement
+from zetcd.runtime.memory_budget import with_growth
 from zetcd.telemetry.metrics import sample
 
 #: How often to check the memory budget while the apply actor is busy. When idle, it checks once per status report.

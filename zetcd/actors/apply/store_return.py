@@ -9,7 +9,7 @@ from __future__ import annotations
 
 from typing import Final
 
-from zetcd.runtime.lmdb.memory_budget import MemoryBudget, with_growth
+from zetcd.runtime.memory_budget import MemoryBudget, with_growth
 
 #: How long a store must fit after its first eviction.
 WAIT_SECONDS_MIN: Final = 120.0

@@ -8,8 +8,8 @@ from __future__ import annotations
 
 from typing import Final
 
-from zetcd.actors.raft.answer_route import ResponseRouter
 from zetcd.actors.raft.peers import Peers
+from zetcd.actors.raft.response_router import ResponseRouter
 from zetcd.common.scalars import NodeID
 from zetcd.config import Config
 from zetcd.core.membership import LeaderView, Rules, check

@@ -10,8 +10,8 @@ from __future__ import annotations
 import msgspec
 
 from zetcd.actors.actor import APPLY, RAFT
-from zetcd.actors.raft.answer_route import ResponseRouter
 from zetcd.actors.raft.metrics import RaftMetrics
+from zetcd.actors.raft.response_router import ResponseRouter
 from zetcd.actors.run import ActorContext
 from zetcd.common.scalars import Index, RequestID
 from zetcd.core.raft.raw_node import RawNode

@@ -25,13 +25,6 @@ from zetcd.messages.health import Shortage
 from zetcd.runtime.files.runtime_directory import make_private_directory
 from zetcd.runtime.lmdb import trust as lmdb_trust
 from zetcd.runtime.lmdb.file_names import TABLES_NAME
-from zetcd.runtime.lmdb.memory_budget import (
-    MemoryBudget,
-    budget_of,
-    reserve_bytes,
-    snapshot_budget_of,
-    usable_space,
-)
 from zetcd.runtime.lmdb.places import (
     SNAPSHOT_USE_NAME,
     StoreDirectories,
@@ -39,6 +32,13 @@ from zetcd.runtime.lmdb.places import (
     reserve_lock,
 )
 from zetcd.runtime.lmdb.saved_file import CHECKSUM_NAME
+from zetcd.runtime.memory_budget import (
+    MemoryBudget,
+    budget_of,
+    reserve_bytes,
+    snapshot_budget_of,
+    usable_space,
+)
 from zetcd.runtime.processes.memory import Memory
 
 #: The part of a directory name that marks it as a copy of the store.

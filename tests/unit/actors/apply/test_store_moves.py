@@ -4,8 +4,8 @@ import pytest
 
 from tests.moving_store import moving_store
 from zetcd.actors.apply.store_return import WAIT_SECONDS_MAX, WAIT_SECONDS_MIN, ReturnRule
-from zetcd.runtime.lmdb.memory_budget import MemoryBudget
 from zetcd.runtime.lmdb.placement import record_tmpfs_failure
+from zetcd.runtime.memory_budget import MemoryBudget
 
 
 @pytest.fixture

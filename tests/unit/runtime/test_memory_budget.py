@@ -4,7 +4,7 @@ import pytest
 
 from zetcd.config import Config
 from zetcd.config.sections import MIB, RaftConfig, WalConfig
-from zetcd.runtime.lmdb.memory_budget import budget_of, fit_batches, usable_space, wal_window_bytes
+from zetcd.runtime.memory_budget import budget_of, fit_batches, usable_space, wal_window_bytes
 
 
 def budget(free, tmpfs=1 << 20):

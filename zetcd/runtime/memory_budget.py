@@ -1,4 +1,4 @@
-"""Calculates a store's memory budget, without doing any I/O.
+"""Divides a member's memory among its store, its batches and its responses, without doing any I/O.
 
 The kernel cannot reclaim memory used by a store on a tmpfs, so the store is limited to a fraction of the currently free
 memory. The budget shrinks as more memory is used by the member's processes or by other members that share the same
