@@ -474,12 +474,12 @@ class WalActor(Actor):
     def _report_log_size(self) -> None:
         storage = self._storage
         size = LogSize(
-            storage.last_index,
-            storage.snapshot.index,
-            storage.bytes_since_mark,
-            self._format.checkpoint_floor,
-            storage.segment_ends(),
-            self._pressure.pause_seconds,
+            last_index=storage.last_index,
+            marked_index=storage.snapshot.index,
+            bytes_since_mark=storage.bytes_since_mark,
+            checkpoint_floor=self._format.checkpoint_floor,
+            segments=storage.segment_ends(),
+            pause_seconds=self._pressure.pause_seconds,
             repair_index=self._repair.needed_index,
         )
         self.mailbox.send(SNAPSHOT, size)

@@ -189,7 +189,9 @@ class Archiver:
     def _log_info(self) -> LogInfo:
         self._record_progress(self._poll())
         hold = read_hold(str(self.paths.wal_dir / HOLD_NAME))
-        facts = LogInfo(self.paths.wal_dir, self.committed, self._history, False, poll=self._poll)
+        facts = LogInfo(
+            self.paths.wal_dir, self.committed, self._history, was_archived=False, poll=self._poll
+        )
         if hold is None or self._is_extra:
             return facts
         folder = (read_summary(self.paths.wal_dir) or ArchiveSummary()).folder

@@ -123,25 +123,25 @@ def describe(
     begin = restorable[-1].first_time if restorable and not has_hole else ""
     gaps = len(_ranges(restorable)[1:]) + has_hole
     return ArchiveListing(
-        f"{archive.cluster_id:016x}",
-        sum(sizes.values()),
-        len(contents.bases),
-        len(contents.segments),
-        restorable,
-        archive.named_points(),
-        tuple(dict.fromkeys([*damage, *archive.records.damage.values()])),
-        bool(contents.bases or contents.segments)
+        cluster_id=f"{archive.cluster_id:016x}",
+        bytes=sum(sizes.values()),
+        bases=len(contents.bases),
+        pieces=len(contents.segments),
+        restorable=restorable,
+        marks=archive.named_points(),
+        damage=tuple(dict.fromkeys([*damage, *archive.records.damage.values()])),
+        is_encrypted=bool(contents.bases or contents.segments)
         and all(each.is_sealed for each in contents.bases)
         and all(each.is_sealed for each in contents.segments),
-        ArchiveSummary(
+        summary=ArchiveSummary(
             parse_time(begin, "") // 1000 if begin else 0,
             gaps,
             *last_proof(sizes),
             folder=archive.name,
             is_disputed=is_disputed(archive.lineages()),
         ),
-        archive.name,
-        record.history_id if record else "",
+        name=archive.name,
+        history_id=record.history_id if record else "",
     )
 
 
@@ -197,7 +197,14 @@ def _restorable(
     # Round up, so that both times are valid values for --to-time.
     ends = (time_text(each + 999) if each else "" for each in (first_ms, last_ms or first_ms))
     last = begin if span.first == span.last else revision
-    return RestorablePeriod(begin, last, next(ends), next(ends), span.first, span.last)
+    return RestorablePeriod(
+        first_revision=begin,
+        last_revision=last,
+        first_time=next(ends),
+        last_time=next(ends),
+        first_entry=span.first,
+        last_entry=span.last,
+    )
 
 
 def _first_revision(

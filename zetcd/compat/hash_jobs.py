@@ -69,14 +69,14 @@ class _Job:
     def response(self) -> HashReply:
         query = self.query
         return HashReply(
-            query.to,
-            query.sender,
-            query.round_id,
-            self.progress,
-            self.hash,
-            self.compact_revision,
-            self.users_hash,
-            self.users_revision,
+            sender=query.to,
+            to=query.sender,
+            round_id=query.round_id,
+            progress=self.progress,
+            hash=self.hash,
+            compact_revision=self.compact_revision,
+            users_hash=self.users_hash,
+            users_revision=self.users_revision,
         )
 
 

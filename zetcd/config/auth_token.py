@@ -61,7 +61,13 @@ def parse_auth_token(text: str) -> JwtOptions | None:
         raise ValueError("auth: missing key data")
     unknown = tuple(name for name in options if name not in _OPTIONS)
     return JwtOptions(
-        method, *keys, ttl_seconds, unknown, options.get("aud", ""), options.get("iss", "")
+        sign_method=method,
+        priv_key=keys[0],
+        pub_key=keys[1],
+        ttl_seconds=ttl_seconds,
+        unknown=unknown,
+        audience=options.get("aud", ""),
+        issuer=options.get("iss", ""),
     )
 
 

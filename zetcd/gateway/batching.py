@@ -401,7 +401,13 @@ class ProposalQueue:
         can_bind = holds_slot and self.leader_accepts_bound and self.expects_all_results
         bound_term = self._term if can_bind else 0
         self._batches[batch_id] = _Batch(
-            pendings, self._term, now, expires, holds_slot, len(data), bound_term != 0
+            pendings=pendings,
+            term=self._term,
+            proposed_at=now,
+            expires=expires,
+            holds_slot=holds_slot,
+            size_bytes=len(data),
+            is_bound=bound_term != 0,
         )
         self._slots_used += holds_slot
         if holds_slot:

@@ -131,18 +131,21 @@ class Maintenance:
             return
         size = self._reads.store_size() or BackendSize(0, 0)
         response = StatusResponse(
-            ResponseHeader(self._reads.current_revision(), status.term),
-            self._options.server_version,
-            size.file_bytes,
-            status.leader,
-            status.committed,
-            status.term,
-            status.applied,
-            (*(() if status.leader else (NoLeader.text,)), *map(alarm_text, self._reads.alarms())),
-            size.used_bytes,
-            status.is_learner,
-            STORAGE_VERSION,
-            max(self._options.quota_bytes, 0),
+            header=ResponseHeader(self._reads.current_revision(), status.term),
+            version=self._options.server_version,
+            db_size=size.file_bytes,
+            leader=status.leader,
+            raft_index=status.committed,
+            raft_term=status.term,
+            raft_applied_index=status.applied,
+            errors=(
+                *(() if status.leader else (NoLeader.text,)),
+                *map(alarm_text, self._reads.alarms()),
+            ),
+            db_size_in_use=size.used_bytes,
+            is_learner=status.is_learner,
+            storage_version=STORAGE_VERSION,
+            db_size_quota=max(self._options.quota_bytes, 0),
         )
         verdict = "" if status.view is None else self._verdict(status.view)
         for pending in statuses:
@@ -244,13 +247,13 @@ class Maintenance:
         self._snapshot_reads[self._last_snapshot_read_id] = pending
         rest_seconds = _throttle_seconds(pending)
         return SnapshotRead(
-            self._last_snapshot_read_id,
-            request.id,
-            request.offset,
-            rest_seconds,
-            needed_index,
-            unconfirmed_index,
-            _part_timeout_seconds(pending),
+            request_id=self._last_snapshot_read_id,
+            snapshot_id=request.id,
+            offset=request.offset,
+            throttle_seconds=rest_seconds,
+            needed_index=needed_index,
+            unconfirmed_index=unconfirmed_index,
+            timeout_seconds=_part_timeout_seconds(pending),
         )
 
     def snapshot_part(self, part: SnapshotPart, term: Term) -> None:

@@ -146,7 +146,17 @@ class Cluster:
             health = self.health.get(f"{row.id:x}") if row else by_name.get(name)
             node = observed.nodes.get((pod and pod.node) or (claim and claim.node) or "", Node())
             response = observed.answers.get(name, MemberReport())
-            found.append(Replica(name, claim, pod, row, health, response, node))
+            found.append(
+                Replica(
+                    name=name,
+                    claim=claim,
+                    pod=pod,
+                    listed=row,
+                    health=health,
+                    response=response,
+                    node=node,
+                )
+            )
         return found
 
     def is_copy(self, claim: Claim) -> bool:

@@ -183,15 +183,19 @@ class NodeHealth:
             self._restarts.setdefault(actor, WindowedCounter(_RESTARTS_SECONDS)).record(count, now)
         fsyncs = self._fsync_count.growth
         return NodeCondition(
-            apply.alarms,
-            apply.used_bytes,
-            self._quota_bytes,
-            int(1000 * self._fsync_seconds.growth / fsyncs) if fsyncs >= _FSYNCS_MIN else 0,
-            tuple(sorted(certificates.items())),
-            tuple((name, int(each.growth)) for name, each in self._restarts.items() if each.growth),
-            len(apply.encryption.waits_for) if apply.encryption else 0,
-            self._requires_encryption,
-            int(apply.long_entry_seconds),
+            alarms=apply.alarms,
+            store_bytes=apply.used_bytes,
+            quota_bytes=self._quota_bytes,
+            fsync_ms=int(1000 * self._fsync_seconds.growth / fsyncs)
+            if fsyncs >= _FSYNCS_MIN
+            else 0,
+            certificates=tuple(sorted(certificates.items())),
+            restarts=tuple(
+                (name, int(each.growth)) for name, each in self._restarts.items() if each.growth
+            ),
+            members_without_key=len(apply.encryption.waits_for) if apply.encryption else 0,
+            requires_encryption=self._requires_encryption,
+            long_entry_seconds=int(apply.long_entry_seconds),
         )
 
 

@@ -122,7 +122,14 @@ class NodeOverview:
     def _sample(self, now: float) -> None:
         totals = self._count()
         revision, reads, size = (self._numbers.get(each, 0) for each in (_REVISION, _READS, _STORE))
-        sample = Sample(now, self._is_current, revision, reads, size, totals)
+        sample = Sample(
+            at=now,
+            is_current=self._is_current,
+            revision=revision,
+            reads=reads,
+            store_bytes=size,
+            totals=totals,
+        )
         self._timeline.add(sample, int(time.time()))
         self._sampled_at, self._is_current = now, True
 
@@ -176,14 +183,14 @@ def _archive(status: NodeStatus) -> ArchiveStatus | None:
     has_failed = bool(found.proof_time) and not found.proved_revision
     lag_seconds = None if progress is None else round(progress.lag_seconds)
     return ArchiveStatus(
-        lag_seconds,
-        found.window_start,
-        found.gaps,
-        found.proof_text,
-        has_failed,
-        found.failing,
-        archive_id(found),
-        found.retention,
+        lag_seconds=lag_seconds,
+        window_start=found.window_start,
+        gaps=found.gaps,
+        proof=found.proof_text,
+        has_proof_failed=has_failed,
+        failing=found.failing,
+        id=archive_id(found),
+        retention=found.retention,
     )
 
 

@@ -106,12 +106,16 @@ class ProcessTable:
     def states(self) -> ActorStates:
         """Return the latest state of each running actor."""
         return ActorStates(
-            self._state(RaftActorState),
-            self._state(WalActorState),
-            self._state(ApplyActorState),
-            self._state(SnapshotActorState),
-            self._state(PeerTlsActorState),
-            {str(e.address): e.state for e in self.all() if isinstance(e.state, GatewayActorState)},
+            raft=self._state(RaftActorState),
+            wal=self._state(WalActorState),
+            apply=self._state(ApplyActorState),
+            snapshot=self._state(SnapshotActorState),
+            peer_tls=self._state(PeerTlsActorState),
+            gateways={
+                str(e.address): e.state
+                for e in self.all()
+                if isinstance(e.state, GatewayActorState)
+            },
         )
 
     def _state(self, kind: type[_State]) -> _State | None:

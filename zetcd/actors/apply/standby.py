@@ -257,17 +257,17 @@ class StandbyTasks:
         applier = self._applier
         leases = applier.lessor.leases.values() if wants_leases else ()
         return StandbyStatus(
-            outcome,
-            reason,
-            applier.role.record,
-            applier.state.current_revision,
-            applier.state.compact_revision,
-            self._cluster_id,
-            self._member_id,
-            self._leader_tasks.info.leader,
-            applier.members,
-            applier.alarms.list_alarms(),
-            tuple([ReplayedLease(each.id, each.granted_ttl) for each in leases]),
+            outcome=outcome,
+            reason=reason,
+            record=applier.role.record,
+            revision=applier.state.current_revision,
+            compact_revision=applier.state.compact_revision,
+            cluster_id=self._cluster_id,
+            member_id=self._member_id,
+            leader=self._leader_tasks.info.leader,
+            members=applier.members,
+            alarms=applier.alarms.list_alarms(),
+            leases=tuple([ReplayedLease(each.id, each.granted_ttl) for each in leases]),
             is_auth_enabled=applier.permissions.is_enabled,
             replay_bytes_max=self._replay_bytes_max,
         )

@@ -195,12 +195,14 @@ class HealthExchange:
         # Members that belong to different cluster histories can have the same id.
         foreign = {} if core is None else self._foreign_members(core)
         return ClusterView(
-            self._cluster_id,
-            self._report(core, heard.difference(foreign), foreign, now),
-            table.members,
-            tuple(report for report, _ in self._reports.values() if report.id not in foreign),
-            tuple(sorted({*heard, *connected}.difference(foreign))),
-            tuple((each.id, each.release) for each in table.versions),
+            cluster_id=self._cluster_id,
+            own=self._report(core, heard.difference(foreign), foreign, now),
+            members=table.members,
+            reports=tuple(
+                report for report, _ in self._reports.values() if report.id not in foreign
+            ),
+            reached=tuple(sorted({*heard, *connected}.difference(foreign))),
+            versions=tuple((each.id, each.release) for each in table.versions),
             at_damage_limit=tuple(sorted(self._at_damage_limit)),
         )
 

@@ -154,16 +154,27 @@ def status_response(
 ) -> RaftStatus:
     """Build the response to a `RaftStatusRequest`. Works even before the core has been created."""
     if status is None:
-        return RaftStatus(request_id, node_id, 0, 0, Role.FOLLOWER, 0, 0, 0)
+        return RaftStatus(
+            request_id=request_id,
+            node_id=node_id,
+            term=0,
+            leader=0,
+            role=Role.FOLLOWER,
+            committed=0,
+            applied=0,
+            last_index=0,
+        )
     return RaftStatus(
-        request_id,
-        node_id,
-        status.term,
-        status.leader,
-        status.role,
-        status.committed,
-        status.applied,
-        status.last_index,
-        tuple((peer.node_id, peer.match_index, peer.recent_active) for peer in status.progress),
-        status.is_learner,
+        request_id=request_id,
+        node_id=node_id,
+        term=status.term,
+        leader=status.leader,
+        role=status.role,
+        committed=status.committed,
+        applied=status.applied,
+        last_index=status.last_index,
+        progress=tuple(
+            (peer.node_id, peer.match_index, peer.recent_active) for peer in status.progress
+        ),
+        is_learner=status.is_learner,
     )

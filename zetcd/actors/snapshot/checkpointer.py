@@ -251,12 +251,14 @@ class Checkpointer:
             return
         content = None if newest is None else newest.description.content
         growth = LogGrowth(
-            self._applied_index,
-            size.marked_index,
-            size.bytes_since_mark,
-            index,
-            max(store.size().used_bytes, 0 if content is None else content.content_bytes),
-            size.last_index,
+            applied_index=self._applied_index,
+            marked_index=size.marked_index,
+            bytes_since_mark=size.bytes_since_mark,
+            checkpoint_index=index,
+            copy_bytes=max(
+                store.size().used_bytes, 0 if content is None else content.content_bytes
+            ),
+            last_index=size.last_index,
         )
         is_wanted = any(
             index < each <= self._applied_index

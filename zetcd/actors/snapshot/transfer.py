@@ -364,12 +364,12 @@ class SnapshotTransfer:
             self._refuse(due.receiver, name, error)
             return
         chunk = SnapshotChunk(
-            request.index,
-            request.term,
-            request.offset,
-            info.trailer.file_bytes,
-            info.digest,
-            body,
+            index=request.index,
+            term=request.term,
+            offset=request.offset,
+            length_total=info.trailer.file_bytes,
+            digest=info.digest,
+            body=body,
         )
         if is_sent := self._listener.send(due.receiver, chunk):
             self._sent_bytes += len(body)

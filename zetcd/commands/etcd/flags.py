@@ -81,20 +81,49 @@ class _Table:
     ) -> None:
         treatment = Treatment.ACTED_ON
         where = name if key is None else key
-        self.flags.append(Flag(name, kind, default, self.section, treatment, where, note, choices))
+        self.flags.append(
+            Flag(
+                name=name,
+                kind=kind,
+                default=default,
+                section=self.section,
+                treatment=treatment,
+                key=where,
+                note=note,
+                choices=choices,
+            )
+        )
 
     def ignored(
         self, name: str, kind: FlagType, default: str, note: str, choices: tuple[str, ...] = ()
     ) -> None:
         self.flags.append(
-            Flag(name, kind, default, self.section, Treatment.IGNORED, "", note, choices)
+            Flag(
+                name=name,
+                kind=kind,
+                default=default,
+                section=self.section,
+                treatment=Treatment.IGNORED,
+                key="",
+                note=note,
+                choices=choices,
+            )
         )
 
     def refused(
         self, name: str, kind: FlagType, default: str, note: str, choices: tuple[str, ...] = ()
     ) -> None:
         self.flags.append(
-            Flag(name, kind, default, self.section, Treatment.REFUSED, "", note, choices)
+            Flag(
+                name=name,
+                kind=kind,
+                default=default,
+                section=self.section,
+                treatment=Treatment.REFUSED,
+                key="",
+                note=note,
+                choices=choices,
+            )
         )
 
 
@@ -456,10 +485,24 @@ def _with_aliases() -> dict[str, Flag]:
     for name in EXPERIMENTAL_GATES:
         alias = EXPERIMENTAL_PREFIX + name
         flags[alias] = Flag(
-            alias, FlagType.BOOL, "false", "", Treatment.ACTED_ON, "", "a feature gate"
+            name=alias,
+            kind=FlagType.BOOL,
+            default="false",
+            section="",
+            treatment=Treatment.ACTED_ON,
+            key="",
+            note="a feature gate",
         )
     for name in LEGACY_FLAGS:
-        flags[name] = Flag(name, FlagType.STRING, "", "", Treatment.IGNORED, "", "has no effect")
+        flags[name] = Flag(
+            name=name,
+            kind=FlagType.STRING,
+            default="",
+            section="",
+            treatment=Treatment.IGNORED,
+            key="",
+            note="has no effect",
+        )
     return flags
 
 

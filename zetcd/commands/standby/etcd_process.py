@@ -116,7 +116,14 @@ def _read(process: psutil.Process) -> LocalEtcd:
     )
     sockets = process.net_connections("tcp")
     ports = frozenset(each.laddr.port for each in sockets if each.status == psutil.CONN_LISTEN)
-    return LocalEtcd(process.pid, table, config, translation.warnings, ports, settings.file)
+    return LocalEtcd(
+        pid=process.pid,
+        table=table,
+        config=config,
+        left_out=translation.warnings,
+        ports=ports,
+        config_file=settings.file,
+    )
 
 
 def _resolve_path(process: psutil.Process, name: str) -> str:

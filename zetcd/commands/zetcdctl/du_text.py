@@ -43,8 +43,12 @@ def du_lines(largest: LargestChildren, separator: bytes, program: str = "zetcdct
         return [f"No readable key{where}."]
     named = [(each, _name(each, separator)) for each in children]
     if others := largest.child_count - len(children):
-        rest = [getattr(total, at) - sum(getattr(each, at) for each in children) for at in _NUMBERS]
-        named.append((ChildSize(b"", True, *rest), f"({pluralize(others, 'other', 'others')})"))
+        rest = {
+            at: getattr(total, at) - sum(getattr(each, at) for each in children) for at in _NUMBERS
+        }
+        named.append(
+            (ChildSize(b"", is_prefix=True, **rest), f"({pluralize(others, 'other', 'others')})")
+        )
     named.append((total, "(total)"))
     rows = [_COLUMNS, *(_cells(each, size_of(total)) for each, _ in named)]
     widths = [max(map(len, column)) for column in zip(*rows, strict=True)]

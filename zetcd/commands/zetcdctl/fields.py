@@ -194,7 +194,7 @@ def _statuses(statuses: StatusList, _origin: Origin) -> list[str]:
         # These fields refer to etcd version downgrades. They are constant because the etcd version that zetcd reports
         # never changes.
         lines.append(_line("DowngradeTargetVersion", quote("")))
-        lines.append(_line("DowngradeEnabled", False))
+        lines.append(_line("DowngradeEnabled", value=False))
         lines.append("")
     return lines
 

@@ -75,12 +75,12 @@ def put_request(stdin: bytes | None, **flags: Unpack[PutFlags]) -> PutRequest:
     if not 1 <= len(arguments) <= 2 or value is None:
         raise bad_arguments("put command needs 1 argument and input from stdin or 2 arguments")
     return PutRequest(
-        arguments[0],
-        value,
-        flags["lease"],
-        flags["prev_kv"],
-        flags["ignore_value"],
-        flags["ignore_lease"],
+        key=arguments[0],
+        value=value,
+        lease=flags["lease"],
+        prev_kv=flags["prev_kv"],
+        ignore_value=flags["ignore_value"],
+        ignore_lease=flags["ignore_lease"],
     )
 
 
@@ -166,19 +166,19 @@ def get_request(**flags: Unpack[GetFlags]) -> RangeRequest:
         is_from_key=flags["from_key"],
     )
     return RangeRequest(
-        key,
-        range_end,
-        flags["limit"],
-        flags["rev"],
-        order,
-        target,
-        flags["consistency"] == "s",
-        flags["keys_only"],
-        flags["count_only"],
-        flags["min_mod_rev"],
-        flags["max_mod_rev"],
-        flags["min_create_rev"],
-        flags["max_create_rev"],
+        key=key,
+        range_end=range_end,
+        limit=flags["limit"],
+        revision=flags["rev"],
+        sort_order=order,
+        sort_target=target,
+        serializable=flags["consistency"] == "s",
+        keys_only=flags["keys_only"],
+        count_only=flags["count_only"],
+        min_mod_revision=flags["min_mod_rev"],
+        max_mod_revision=flags["max_mod_rev"],
+        min_create_revision=flags["min_create_rev"],
+        max_create_revision=flags["max_create_rev"],
     )
 
 

@@ -118,17 +118,17 @@ def set_limit(cli: Cli, /, arguments: tuple[bytes, ...], **flags: str | None) ->
             "--write-rate, --request-keys, --response-bytes or --connections"
         )
     wanted = Limit(
-        place.user,
-        place.prefix,
-        numbers["requests"],
-        numbers["watches"],
-        numbers["leases"],
-        numbers["keys"],
-        numbers["bytes"],
-        numbers["write_rate"],
-        numbers["request_keys"],
-        numbers["response_bytes"],
-        numbers["connections"],
+        user=place.user,
+        prefix=place.prefix,
+        requests=numbers["requests"],
+        watches=numbers["watches"],
+        leases=numbers["leases"],
+        keys=numbers["keys"],
+        stored_bytes=numbers["bytes"],
+        write_rate=numbers["write_rate"],
+        request_keys=numbers["request_keys"],
+        response_bytes=numbers["response_bytes"],
+        connections=numbers["connections"],
     )
     response = cli.client.call(LimitSetRequest(wanted), LimitSetResponse)
     cli.show(AuthChanged(b"Limit of %s set" % _title(place), response.header))

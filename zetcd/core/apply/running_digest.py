@@ -80,7 +80,14 @@ def load_digest(transaction: ReadTransaction, applied: Index) -> StoredDigest | 
     if packed is None:
         return None
     index, value, begin_index, begin_revision, position = _ROW.unpack_from(packed)
-    stored = StoredDigest(index, value, begin_index, begin_revision, position, packed[_ROW.size :])
+    stored = StoredDigest(
+        applied=index,
+        value=value,
+        begin_index=begin_index,
+        begin_revision=begin_revision,
+        position=position,
+        resume_key=packed[_ROW.size :],
+    )
     # A different index means that the digest is stale, because a release without digest support has applied entries
     # since it was saved.
     return stored if index == applied else None
@@ -92,7 +99,9 @@ class RunningDigest:
     def __init__(self, transaction: ReadTransaction, applied: Index) -> None:
         stored = load_digest(transaction, applied)
         self.is_running: bool = stored is not None
-        stored = stored or StoredDigest(applied, 0, 0, 0, 0, b"")
+        stored = stored or StoredDigest(
+            applied=applied, value=0, begin_index=0, begin_revision=0, position=0, resume_key=b""
+        )
         #: Effects of the entry that is being executed.
         self.effects = Effects()
         self._index = applied

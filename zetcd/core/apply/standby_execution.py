@@ -124,13 +124,13 @@ class StandbyExecution:
             self._take_over(is_forced=record.is_forced)
         names = [self._members[each].name or f"{each:x}" for each in unconfirmed(record, members)]
         return SwitchResponse(
-            ResponseHeader(state.current_revision, term),
-            refusal,
-            record.is_standby,
-            record.peer,
-            record.attempt,
-            record.phase,
-            tuple(names),
+            header=ResponseHeader(state.current_revision, term),
+            refusal=refusal,
+            is_standby=record.is_standby,
+            peer=record.peer,
+            attempt=record.attempt,
+            phase=record.phase,
+            unconfirmed=tuple(names),
         )
 
     def _refusal(self, request: SwitchRequest, *, is_internal: bool) -> str:

@@ -183,8 +183,8 @@ def make_standby(
     save_record(
         transaction,
         StandbyRecord(
-            True,
-            source,
+            is_standby=True,
+            peer=source,
             users_revision=users.revision,
             users_enabled=users.is_enabled,
             source_members=source_members,
@@ -239,7 +239,7 @@ def wants_checksums(version: ClusterVersion, has_them: bool) -> bool:
 def awaits_conversion(transaction: ReadTransaction) -> bool:
     """Return whether a downgrade has started but the store is not yet readable by the previous release."""
     version = load_cluster_version(transaction)[0]
-    return has_checksums(transaction) and not wants_checksums(version, True)
+    return has_checksums(transaction) and not wants_checksums(version, has_them=True)
 
 
 def conf_state_of(members: tuple[Member, ...]) -> ConfState:

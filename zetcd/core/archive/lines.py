@@ -53,12 +53,12 @@ def lineage_of(suffix: str, record: HistoryRecord | None, names: Iterable[str]) 
     claims = [(each[1], int(each[2], 16)) for each in filter(None, map(_CLAIM.fullmatch, names))]
     chosen = [rank for kind, rank in claims if kind == "chosen"]
     return Lineage(
-        max([record.began_ms if record and suffix else 0, *chosen]),
-        suffix,
-        record.history_id if record else "",
-        record.fork_index if record else 0,
-        bool(chosen),
-        tuple(rank for kind, rank in claims if kind == "disputes"),
+        rank=max([record.began_ms if record and suffix else 0, *chosen]),
+        suffix=suffix,
+        history=record.history_id if record else "",
+        fork_index=record.fork_index if record else 0,
+        is_chosen=bool(chosen),
+        disputes=tuple(rank for kind, rank in claims if kind == "disputes"),
     )
 
 

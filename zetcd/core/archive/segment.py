@@ -146,7 +146,14 @@ def encode_segment(
         body = seal(body)
         parts = (SealedPart(last, after, len(body), size),)
     description = SegmentDescription(
-        cluster_id, first, last, before, after, timestamps, size, parts
+        cluster_id=cluster_id,
+        first=first,
+        last=last,
+        before=before,
+        after=after,
+        marks=timestamps,
+        content_bytes=size,
+        parts=parts,
     )
     return description, assemble_segment(description, body)
 

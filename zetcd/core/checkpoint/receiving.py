@@ -229,12 +229,12 @@ class Receiver:
         if not self._is_finished and now >= self._next_retry:
             self._connect(now)
         ready = ReceiverReady(
-            self._is_connecting,
-            self._is_restarting,
-            tuple(self._received),
-            () if self._is_finished else tuple(self._requests(now)),
-            self._complete,
-            self._error,
+            is_connecting=self._is_connecting,
+            is_restarting=self._is_restarting,
+            received=tuple(self._received),
+            requests=() if self._is_finished else tuple(self._requests(now)),
+            complete=self._complete,
+            error=self._error,
         )
         self._is_connecting = self._is_restarting = False
         self._received.clear()
@@ -261,12 +261,12 @@ class Receiver:
             length = min(self._chunk_bytes, end - self._requested_bytes)
             requests.append(
                 SnapshotRequest(
-                    options.cluster_id,
-                    options.node_id,
-                    snapshot.index,
-                    snapshot.term,
-                    self._requested_bytes,
-                    length,
+                    cluster_id=options.cluster_id,
+                    node_id=options.node_id,
+                    index=snapshot.index,
+                    term=snapshot.term,
+                    offset=self._requested_bytes,
+                    length_max=length,
                 )
             )
             self._inflight[self._requested_bytes] = (length, now)

@@ -69,8 +69,8 @@ def execute_range(view: View, request: RangeRequest, *, raft_term: Term = 0) -> 
         # Fast path for single-key reads, which are by far the most common.
         kv = view.get(request.key, view.resolve_revision(request.revision))
         if kv is None:
-            return RangeResponse(header, (), False, 0)
-        return RangeResponse(header, (kv,), False, 1)
+            return RangeResponse(header, (), more=False, count=0)
+        return RangeResponse(header, (kv,), more=False, count=1)
     cursor = RangeCursor(request, is_pinned=False)
     kvs: list[KeyValue] = []
     keys_max = VALUE_BATCH_KEYS
@@ -243,7 +243,7 @@ class RangeCursor:
             self._is_counting = self._is_exhausted() or (is_full and not self._needs_all)
         if self._is_counting:
             return self._count_remaining(kvs, min(_EDGE_KEYS_MAX, COUNT_STEP_KEYS_MAX))
-        return RangeChunk(kvs, False, 0, False, reading.work)
+        return RangeChunk(kvs, is_last=False, count=0, more=False, visited=reading.work)
 
     def _current_scan(self) -> KeyScan:
         return self._scan if self._sorted is None else self._sorted.scan
@@ -335,7 +335,9 @@ class RangeCursor:
             if not scan.is_done:
                 scan.skip(keys_max)
             if not scan.is_done:
-                return RangeChunk(kvs, False, 0, False, self._reading.work)
+                return RangeChunk(
+                    kvs, is_last=False, count=0, more=False, visited=self._reading.work
+                )
             count = scan.live_count
         more = self._has_more
         if not (self._needs_all or request.count_only):
@@ -344,7 +346,7 @@ class RangeCursor:
             counts.record(self.revision, request.key, request.range_end, count)
             following = self._last_key + b"\0"
             counts.record(self.revision, following, request.range_end, count - request.limit)
-        return RangeChunk(kvs, True, count, more, self._reading.work)
+        return RangeChunk(kvs, is_last=True, count=count, more=more, visited=self._reading.work)
 
 
 def _has_lease(found: list[IndexHit]) -> bool:

@@ -121,4 +121,4 @@ def range_response(
             if chunk.is_last:
                 response = RangeResponse(header, (), chunk.more, chunk.count)
                 return replace(response, kvs=keys.finished())
-    return RangeResponse(header, (), False, 0)
+    return RangeResponse(header, (), more=False, count=0)

@@ -166,9 +166,9 @@ def _request_votes(r: Raft, *, is_transfer: bool) -> None:
                 r.node_id,
                 voter,
                 r.term,
-                log.last_index,
-                log.last_term,
-                is_transfer,
+                last_index=log.last_index,
+                last_term=log.last_term,
+                is_transfer=is_transfer,
                 known_logs=known,
             )
             persistence.send_when_durable(r, request)
@@ -215,8 +215,15 @@ def refuse_vote(r: Raft, m: Vote) -> VoteResp:
     """
     if (m.last_term, m.last_index) > (r.log.last_term, r.log.last_index):
         _delay_campaign(r)
+    commit, commit_term = _last_committed(r)
     return VoteResp(
-        r.node_id, m.sender, r.term, True, *_last_committed(r), r.log_identity.is_recovering
+        r.node_id,
+        m.sender,
+        r.term,
+        rejected=True,
+        commit=commit,
+        commit_term=commit_term,
+        is_recovering=r.log_identity.is_recovering,
     )
 
 
@@ -243,8 +250,15 @@ def refuse_pre_vote(r: Raft, m: PreVote) -> PreVoteResp:
         # A recovering member's term may be behind. Respond with the candidate's term so that the response is not
         # ignored.
         term = max(term, m.term - 1)
+    commit, commit_term = _last_committed(r)
     return PreVoteResp(
-        r.node_id, m.sender, term, True, *_last_committed(r), r.log_identity.is_recovering
+        r.node_id,
+        m.sender,
+        term,
+        rejected=True,
+        commit=commit,
+        commit_term=commit_term,
+        is_recovering=r.log_identity.is_recovering,
     )
 
 

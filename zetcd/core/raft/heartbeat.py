@@ -26,14 +26,22 @@ def send_heartbeat(r: Raft, peer: NodeID, known: KnownLogs | None = None) -> Non
     progress = r.progress[peer]
     # Cap the commit index at the peer's match index, because a heartbeat may overtake the entries.
     commit = min(progress.match_index, r.log.committed)
-    admitted = recovery.admission(r, peer, progress)
+    log_id, index = recovery.admission(r, peer, progress)
     if known is None:
         known = old_logs.known_logs_for(r, progress)
-    round_id = r.read_only.round_id
-    probe = r.fitness.probe_index
     r.messages.append(
         Heartbeat(
-            r.node_id, peer, r.term, commit, round_id, *admitted, True, 0, 0, known, probe, True
+            r.node_id,
+            peer,
+            r.term,
+            commit=commit,
+            read_context=r.read_only.round_id,
+            admitted_log_id=log_id,
+            admitted_index=index,
+            admits_logs=True,
+            known_logs=known,
+            probe_index=r.fitness.probe_index,
+            accepts_bound=True,
         )
     )
     progress.sent_commit = max(progress.sent_commit, commit)

@@ -232,14 +232,14 @@ def greeting_for(r: Raft, peer: NodeID, *, wants_answer: bool = False) -> Greeti
         r.node_id,
         peer,
         0,
-        r.histories.state.history,
-        r.log_identity.id or r.node_id,
-        r.log.committed,
-        is_empty(r),
-        r.log.last_term > BOOTSTRAP_TERM,
-        _is_member(r, peer),
-        wants_answer,
-        old_logs.known_logs(r),
+        history=r.histories.state.history,
+        log_id=r.log_identity.id or r.node_id,
+        commit=r.log.committed,
+        is_empty=is_empty(r),
+        has_begun=r.log.last_term > BOOTSTRAP_TERM,
+        lists_receiver=_is_member(r, peer),
+        wants_response=wants_answer,
+        known_logs=old_logs.known_logs(r),
     )
 
 

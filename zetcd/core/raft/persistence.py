@@ -215,7 +215,14 @@ def take_storage_append(r: Raft) -> StorageAppend | None:
     disk.submitted_history = r.histories.state
     responses = history.stamped(r, disk.responses)
     disk.responses = []
-    return StorageAppend(entries, hard_state, snapshot, responses, log_identity, history_state)
+    return StorageAppend(
+        entries=entries,
+        hard_state=hard_state,
+        snapshot=snapshot,
+        responses=responses,
+        log_identity=log_identity,
+        history=history_state,
+    )
 
 
 def _term_and_vote(state: HardState) -> tuple[Term, NodeID]:
@@ -247,7 +254,12 @@ def _confirmation(r: Raft, snapshot: SnapshotMetadata | None) -> StorageAppendRe
     # Confirm the entire log, not just this message's entries. Confirmations from earlier terms are ignored, so the
     # first message in a new term must also cover the earlier writes.
     return StorageAppendResp(
-        r.node_id, r.node_id, r.term, log.last_index, log.last_term, snapshot_index
+        r.node_id,
+        r.node_id,
+        r.term,
+        index=log.last_index,
+        log_term=log.last_term,
+        snapshot_index=snapshot_index,
     )
 
 

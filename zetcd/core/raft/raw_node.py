@@ -285,16 +285,16 @@ class RawNode:
         if soft_state is not None:
             self._soft_state = soft_state
         return Ready(
-            soft_state,
-            _drain_messages(r) if r.messages else (),
-            append,
-            snapshot,
-            apply,
-            _drain(r.log_reads) if r.log_reads else (),
-            _drain(r.read_states) if r.read_states else (),
-            _drain(r.refused_reads) if r.refused_reads else (),
-            _drain_counts(r.dropped) if r.dropped else (),
-            apply is not None and applying.has_storage_apply(r),
+            soft_state=soft_state,
+            messages=_drain_messages(r) if r.messages else (),
+            append=append,
+            snapshot=snapshot,
+            apply=apply,
+            log_reads=_drain(r.log_reads) if r.log_reads else (),
+            read_states=_drain(r.read_states) if r.read_states else (),
+            refused_reads=_drain(r.refused_reads) if r.refused_reads else (),
+            dropped=_drain_counts(r.dropped) if r.dropped else (),
+            has_more=apply is not None and applying.has_storage_apply(r),
         )
 
     def _changed_soft_state(self) -> SoftState | None:

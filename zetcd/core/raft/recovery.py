@@ -90,10 +90,15 @@ def recovery_status(r: Raft) -> RecoveryStatus | None:
     if not r.log_identity.is_recovering:
         return None
     if not is_bootstrapping(r):
-        return RecoveryStatus(False, (), ())
+        return RecoveryStatus(is_bootstrapping=False, missing=(), refusing=())
     missing, responses = missing_founders(r), r.recovery_responses.founders
     refusing = tuple(each for each in missing if each in responses)
-    return RecoveryStatus(True, missing, refusing, r.log_identity.restored_revision)
+    return RecoveryStatus(
+        is_bootstrapping=True,
+        missing=missing,
+        refusing=refusing,
+        restored_revision=r.log_identity.restored_revision,
+    )
 
 
 # --- bootstrapping ------------------------------------------------------------------------------
@@ -136,7 +141,12 @@ def query_founders(r: Raft) -> None:
 def _query(r: Raft, founder: NodeID) -> FounderQuery:
     digest = r.histories.state.history.digest if r.log_identity.restored_revision else b""
     return FounderQuery(
-        r.node_id, founder, 0, r.log_identity.id, r.log_identity.restored_revision, digest
+        r.node_id,
+        founder,
+        0,
+        log_id=r.log_identity.id,
+        restored_revision=r.log_identity.restored_revision,
+        digest=digest,
     )
 
 

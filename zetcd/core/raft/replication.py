@@ -125,7 +125,14 @@ def _emit_append(
     is_replicating = progress.state is ProgressState.REPLICATE
     is_commit_update = is_replicating and not entries and not progress.must_send
     append = Append(
-        r.node_id, peer, r.term, prev_index, prev_term, commit, tuple(entries), is_commit_update
+        r.node_id,
+        peer,
+        r.term,
+        prev_index=prev_index,
+        prev_term=prev_term,
+        commit=commit,
+        entries=tuple(entries),
+        is_commit_update=is_commit_update,
     )
     if not is_replicating:
         append = replace(append, accepts_bound=True)

@@ -111,7 +111,12 @@ class Logins:
         # megabytes of data.
         name, password = request.name[: NAME_BYTES_MAX + 1], request.password[:PASSWORD_BYTES_MAX]
         query = PasswordCheck(
-            self._next_id(), name, password, stored, pending.deadline, self._host_of(pending)
+            request_id=self._next_id(),
+            user=name,
+            password=password,
+            password_hash=stored,
+            deadline=pending.deadline,
+            client=self._host_of(pending),
         )
         self._send_query(_PasswordRequest(pending, query))
 

@@ -106,12 +106,14 @@ class Outbox:
     def send(self, token: int, message: bytes) -> None:
         """Send a message, or queue it if the transport's buffer is full."""
         if token in self._waiting or self.transport.send(token, message) is SendResult.FULL:
-            self._enqueue(self._waiting_of(token, False, False), message, len(message))
+            self._enqueue(
+                self._waiting_of(token, are_parts=False, is_answer=False), message, len(message)
+            )
 
     def send_part(self, token: int, part: bytes) -> None:
         """Send the next part of the current message, or queue it if the transport's buffer is full."""
         if token in self._waiting or self.transport.send_part(token, part) is SendResult.FULL:
-            self._enqueue(self._waiting_of(token, True, False), part, len(part))
+            self._enqueue(self._waiting_of(token, are_parts=True, is_answer=False), part, len(part))
 
     def send_whole(self, token: int, parts: list[bytes]) -> None:
         """Send all parts of the current message and finish the call, which fails if its client stops reading."""
@@ -121,11 +123,13 @@ class Outbox:
 
     def send_later(self, token: int, job: Job, size: int) -> None:
         """Queue a job that produces messages. ``size`` is the job's memory usage."""
-        self._enqueue_job(token, self._waiting_of(token, False, False), job, size)
+        self._enqueue_job(
+            token, self._waiting_of(token, are_parts=False, is_answer=False), job, size
+        )
 
     def respond_later(self, token: int, job: Job, size: int) -> None:
         """Queue a job that sends a unary response in parts and then finishes the call."""
-        self._enqueue_job(token, self._waiting_of(token, True, True), job, size)
+        self._enqueue_job(token, self._waiting_of(token, are_parts=True, is_answer=True), job, size)
 
     def _waiting_of(self, token: int, are_parts: bool, is_answer: bool) -> _QueuedOutput:
         waiting = self._waiting.get(token)

@@ -200,7 +200,14 @@ class Recipes:
     ) -> None:
         """Start running a recipe for a call."""
         context = RecipeContext()
-        run = _Run(token, recipe(context), context, credentials, deadline, connection)
+        run = _Run(
+            token=token,
+            steps=recipe(context),
+            context=context,
+            credentials=credentials,
+            deadline=deadline,
+            connection=connection,
+        )
         self._runs[token] = run
         self.resume(run, None)
 

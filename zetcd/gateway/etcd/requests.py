@@ -117,19 +117,19 @@ def range_request(message: pb.RangeRequest) -> RangeRequest:
     if order is None or target is None:
         raise InvalidSortOption if message.key else EmptyKey
     return RangeRequest(
-        message.key,
-        message.range_end,
-        message.limit,
-        message.revision,
-        order,
-        target,
-        message.serializable,
-        message.keys_only,
-        message.count_only,
-        message.min_mod_revision,
-        message.max_mod_revision,
-        message.min_create_revision,
-        message.max_create_revision,
+        key=message.key,
+        range_end=message.range_end,
+        limit=message.limit,
+        revision=message.revision,
+        sort_order=order,
+        sort_target=target,
+        serializable=message.serializable,
+        keys_only=message.keys_only,
+        count_only=message.count_only,
+        min_mod_revision=message.min_mod_revision,
+        max_mod_revision=message.max_mod_revision,
+        min_create_revision=message.min_create_revision,
+        max_create_revision=message.max_create_revision,
     )
 
 
@@ -232,13 +232,13 @@ def watch_create_request(message: pb.WatchCreateRequest, stream_id: int) -> Watc
     An empty key means the smallest possible key. Without a range end, only that one key is watched.
     """
     return WatchCreateRequest(
-        stream_id,
-        message.key or _FIRST_KEY,
-        message.range_end,
-        message.start_revision,
-        message.progress_notify,
-        tuple([_FILTERS[each] for each in message.filters if each in _FILTERS]),
-        message.prev_kv,
-        message.watch_id,
-        message.fragment,
+        stream_id=stream_id,
+        key=message.key or _FIRST_KEY,
+        range_end=message.range_end,
+        start_revision=message.start_revision,
+        progress_notify=message.progress_notify,
+        filters=tuple([_FILTERS[each] for each in message.filters if each in _FILTERS]),
+        prev_kv=message.prev_kv,
+        watch_id=message.watch_id,
+        fragment=message.fragment,
     )

@@ -277,19 +277,19 @@ class NativeGateway(ProtocolGateway):
     def _welcome(self, session: Session, hello: ClientHello) -> Welcome:
         options = self._options
         return Welcome(
-            max(set(MINORS).intersection(hello.minors)),
-            FEATURES if self.service.has_fences else _WITHOUT_FENCE,
-            options.cluster_id,
-            options.node_id,
-            options.member_name,
-            session.session_id,
-            options.server_version,
-            options.request_bytes_max,
-            options.txn_ops_max,
-            options.limits.session_requests_max,
-            int(options.ping_interval_seconds * 1000),
-            int(options.dead_after_seconds * 1000),
-            session.fence_secret,
+            minor=max(set(MINORS).intersection(hello.minors)),
+            features=FEATURES if self.service.has_fences else _WITHOUT_FENCE,
+            cluster_id=options.cluster_id,
+            member_id=options.node_id,
+            member_name=options.member_name,
+            session_id=session.session_id,
+            server_version=options.server_version,
+            request_bytes_max=options.request_bytes_max,
+            txn_ops_max=options.txn_ops_max,
+            requests_inflight_max=options.limits.session_requests_max,
+            ping_interval_ms=int(options.ping_interval_seconds * 1000),
+            dead_after_ms=int(options.dead_after_seconds * 1000),
+            fence_secret=session.fence_secret,
         )
 
     def _on_request(self, session: Session, header: FrameHeader, frame: bytes, now: float) -> None:

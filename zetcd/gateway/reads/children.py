@@ -52,7 +52,7 @@ def list_children(
             listing.advance(may_stop=work + reading.work >= PAGE_WORK_MAX)
         if listing.is_done:
             response = ChildrenResponse(header, tuple(listing.children), listing.next)
-            yield Slice(reading.work, response, True)
+            yield Slice(reading.work, response, is_last=True)
             return
         work += reading.work
         yield Slice(reading.work, held_bytes=reading.held_bytes)

@@ -113,7 +113,7 @@ def read_range(
         encoded_kvs += chunks.cursor.encoded_kvs
         size += chunk_bytes
         if chunk.is_last:
-            yield Slice(chunk.visited, _response(header, kvs, encoded_kvs, chunk), True)
+            yield Slice(chunk.visited, _response(header, kvs, encoded_kvs, chunk), is_last=True)
             return
         part, count = None, len(kvs) + len(encoded_kvs)
         is_enough = size >= iteration.fragment_bytes // 2 or count >= 4 * _CHUNK_KEYS_MAX
@@ -123,7 +123,7 @@ def read_range(
             kvs, encoded_kvs, count = kvs[sent:], encoded_kvs[sent:], count - sent
             size = response_bytes(kvs) + sum(map(len, encoded_kvs))
         held = chunks.cursor.held_bytes + size + _KEY_OBJECT_BYTES * count
-        yield Slice(chunk.visited, part, False, held)
+        yield Slice(chunk.visited, part, is_last=False, held_bytes=held)
 
 
 def _response(
@@ -170,7 +170,9 @@ class _TxnReader:
         for each in ranges:
             responses.append((yield from self._range(each)))  # noqa: PERF401 - no yield in a comprehension
         pending.parts_bytes = self._size.encoded_bytes
-        yield Slice(1, TxnResponse(self._header, succeeded, tuple(responses)), True)
+        yield Slice(
+            cost=1, response=TxnResponse(self._header, succeeded, tuple(responses)), is_last=True
+        )
 
     def _pin_revision(self, request: RangeRequest) -> RangeRequest:
         """Pin a range request to an explicit revision. Raise an error if that revision is not available."""

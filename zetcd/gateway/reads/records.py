@@ -80,7 +80,7 @@ def hash_history(iteration: ReadIteration, request: HashKVRequest) -> Slices:
     hash_kv = HashKV(request.revision)
     while (result := hash_kv.step(iteration.transaction, records_max=STEP_RECORDS)) is None:
         yield Slice(2 * STEP_RECORDS)
-    yield Slice(STEP_RECORDS, result.response(iteration.term), True)
+    yield Slice(STEP_RECORDS, result.response(iteration.term), is_last=True)
 
 
 def _lease_batches(iteration: ReadIteration) -> Iterator[list[Lease]]:
@@ -137,7 +137,7 @@ def list_leases(
             yield Slice(reading.work, held_bytes=reading.held_bytes + size.bytes)
             reading.work = 0
     pending.parts_bytes = size.encoded_bytes
-    yield Slice(reading.work, LeaseLeasesResponse(header, ids.field()), True)
+    yield Slice(reading.work, LeaseLeasesResponse(header, ids.field()), is_last=True)
 
 
 def _check_keys_of_leases(iteration: ReadIteration, meter: Meter, check: KeyCheck) -> Slices:
@@ -163,7 +163,9 @@ def list_keys_of_lease(
     listed: LongList[bytes] = LongList(size)
     for keys, cost in _key_batches(iteration, response.id):
         if load_lease(iteration.transaction, response.id) is None:
-            yield Slice(cost, LeaseTimeToLiveResponse(iteration.header(), response.id, -1), True)
+            yield Slice(
+                cost, LeaseTimeToLiveResponse(iteration.header(), response.id, -1), is_last=True
+            )
             return
         if check is not None:
             check(keys)
@@ -174,14 +176,14 @@ def list_keys_of_lease(
         if cost >= STEP_RECORDS:
             yield Slice(cost, held_bytes=size.bytes)
     pending.parts_bytes = size.encoded_bytes
-    yield Slice(STEP_RECORDS // 10, replace(response, keys=listed.field()), True)
+    yield Slice(STEP_RECORDS // 10, replace(response, keys=listed.field()), is_last=True)
 
 
 def list_alarms(iteration: ReadIteration, request: AlarmRequest) -> Slices:
     """List the alarms. There are at most two per member."""
     alarms = load_alarms(iteration.transaction)
     wanted = [each for each in alarms if request.alarm in (AlarmType.NONE, each.alarm)]
-    yield Slice(1, AlarmResponse(iteration.header(), tuple(wanted)), True)
+    yield Slice(cost=1, response=AlarmResponse(iteration.header(), tuple(wanted)), is_last=True)
 
 
 def read_auth_info(iteration: ReadIteration, query: user_answers.AuthQuery) -> Slices:
@@ -202,7 +204,7 @@ def read_auth_info(iteration: ReadIteration, query: user_answers.AuthQuery) -> S
         response = user_answers.build_response(
             AuthTables(iteration.transaction), query, iteration.header()
         )
-    yield Slice(STEP_RECORDS // 10, response, True)
+    yield Slice(STEP_RECORDS // 10, response, is_last=True)
 
 
 def _collect_names(read_from: Callable[[str], Iterator[Named]], names: list[str]) -> Slices:
@@ -221,7 +223,7 @@ def list_limits(iteration: ReadIteration) -> Slices:
             owned.update([lease.owner for lease in leases if lease.owner in users])
             yield Slice(1 + 2 * len(leases))
     uses = user_answers.limits_in_use(iteration.transaction, owned)
-    yield Slice(len(uses), LimitListResponse(iteration.header(), uses), True)
+    yield Slice(len(uses), LimitListResponse(iteration.header(), uses), is_last=True)
 
 
 def list_lease_page(
@@ -239,7 +241,9 @@ def list_lease_page(
         if reading.is_exhausted or not reading.add(lease_id, request.keys, leases):
             following = lease_id
             break
-    yield Slice(reading.work, LeasePageResponse(iteration.header(), tuple(leases), following), True)
+    yield Slice(
+        reading.work, LeasePageResponse(iteration.header(), tuple(leases), following), is_last=True
+    )
 
 
 class _LeasePageBuilder:
@@ -337,7 +341,9 @@ def list_changes(iteration: ReadIteration, request: HistoryRequest, meter: Meter
         work += 2 + len(record) // BYTES_PER_WORK
     more = len(changes) < len(entries)
     compacted = max(0, view.state.compact_revision)
-    yield Slice(work, HistoryResponse(iteration.header(), tuple(changes), more, compacted), True)
+    yield Slice(
+        work, HistoryResponse(iteration.header(), tuple(changes), more, compacted), is_last=True
+    )
 
 
 def _entries(view: View, request: HistoryRequest) -> list[bytes]:

@@ -31,7 +31,7 @@ def search_keys(
     response = SearchResponse(
         iteration.header(), tuple(search.found), meter.keys, walk.next, walk.keys_left()
     )
-    yield Slice(STEP_WORK, response, True)
+    yield Slice(STEP_WORK, response, is_last=True)
 
 
 class _Search:

@@ -34,14 +34,14 @@ def measure_children(
     sums.close(is_last=True)
     total = ChildSize(request.prefix, True, *sums.total)
     response = SizesResponse(
-        iteration.header(),
-        total,
-        tuple(sums.children),
-        sums.child_count,
-        walk.next,
-        walk.keys_left(),
+        header=iteration.header(),
+        total=total,
+        children=tuple(sums.children),
+        child_count=sums.child_count,
+        next=walk.next,
+        keys_left=walk.keys_left(),
     )
-    yield Slice(STEP_WORK, response, True)
+    yield Slice(STEP_WORK, response, is_last=True)
 
 
 class _Sums:

@@ -46,15 +46,15 @@ class RoleReads:
             self._until = now + _REPORTED_SECONDS
         record = load_record(iteration.transaction)
         response = ClusterRoleResponse(
-            iteration.header(),
-            record.is_standby,
-            record.peer,
-            record.attempt,
-            record.phase,
-            record.revision,
-            record.is_forced,
+            header=iteration.header(),
+            is_standby=record.is_standby,
+            peer=record.peer,
+            attempt=record.attempt,
+            phase=record.phase,
+            changed_at=record.revision,
+            is_forced=record.is_forced,
         )
-        yield Slice(1, response, True)
+        yield Slice(cost=1, response=response, is_last=True)
 
     def reported(self, now: float) -> Counterpart | None:
         """Return the conflict recently reported by another cluster, if any."""
@@ -74,7 +74,9 @@ def list_granted_ttls(iteration: ReadIteration, request: GrantedTTLsRequest) -> 
         if len(ttls) % STEP_RECORDS == 0:
             yield Slice(STEP_RECORDS)
     yield Slice(
-        1 + len(ttls) % STEP_RECORDS, GrantedTTLsResponse(iteration.header(), b"".join(ttls)), True
+        1 + len(ttls) % STEP_RECORDS,
+        GrantedTTLsResponse(iteration.header(), b"".join(ttls)),
+        is_last=True,
     )
 
 
@@ -92,7 +94,7 @@ def list_users(iteration: ReadIteration) -> Slices:
     found = ReplayedUsers(
         state.revision, state.is_enabled, tuple(users), tuple(roles), tuple(tables.limits())
     )
-    yield Slice(STEP_RECORDS, UsersResponse(iteration.header(), encode(found)), True)
+    yield Slice(STEP_RECORDS, UsersResponse(iteration.header(), encode(found)), is_last=True)
 
 
 def _collect(read_from: Callable[[str], Iterator[Named]], records: list[Named]) -> Slices:

@@ -215,12 +215,12 @@ class StreamPosition:
         """Return the messages that restore this stream in a new watch actor. For ``revision``, see `WatchForward`."""
         watchers = self.watchers
         register = WatchRegister(
-            session_id,
-            self.stream_id,
-            self.sequence + 1,
-            self.credit_messages,
-            self.credit_bytes,
-            tuple(
+            session_id=session_id,
+            stream_id=self.stream_id,
+            next_sequence=self.sequence + 1,
+            credit_messages=self.credit_messages,
+            credit_bytes=self.credit_bytes,
+            watchers=tuple(
                 WatchResume(watcher.request, watch_id, self._next_revision(watcher))
                 for watch_id, watcher in watchers.items()
             ),

@@ -83,12 +83,12 @@ class Timeline:
         fsyncs = sample.totals.get("wal", Total()).since(before.totals.get("wal", Total()))
         self._points.append(
             TimelinePoint(
-                time,
-                sample.revision,
-                _rate(sample.revision - before.revision, seconds) if is_current else None,
-                _rate(sample.reads - before.reads, seconds),
-                fsyncs.mean_ms,
-                sample.store_bytes,
+                time=time,
+                revision=sample.revision,
+                writes=_rate(sample.revision - before.revision, seconds) if is_current else None,
+                reads=_rate(sample.reads - before.reads, seconds),
+                fsync_ms=fsyncs.mean_ms,
+                store_bytes=sample.store_bytes,
             )
         )
 

@@ -56,13 +56,13 @@ def load_of(usage: Usage) -> float:
 def add_usage(one: Usage, other: Usage) -> Usage:
     """Return the sum of two `Usage` values."""
     return Usage(
-        one.calls + other.calls,
-        one.received_bytes + other.received_bytes,
-        one.sent_bytes + other.sent_bytes,
-        one.watchers + other.watchers,
-        one.backlog_bytes + other.backlog_bytes,
-        max(one.revisions_behind, other.revisions_behind),
-        one.is_estimated or other.is_estimated,
+        calls=one.calls + other.calls,
+        received_bytes=one.received_bytes + other.received_bytes,
+        sent_bytes=one.sent_bytes + other.sent_bytes,
+        watchers=one.watchers + other.watchers,
+        backlog_bytes=one.backlog_bytes + other.backlog_bytes,
+        revisions_behind=max(one.revisions_behind, other.revisions_behind),
+        is_estimated=one.is_estimated or other.is_estimated,
     )
 
 

@@ -94,12 +94,12 @@ def roster_of(view: ClusterView) -> Roster:
     ]
     members.sort(key=lambda each: (not each.name, each.name, each.id))
     return Roster(
-        tuple(members),
-        {f"{number:x}": report for number, report in reports.items()},
-        own,
-        next((each for each in members if each.is_leader), None),
-        lead,
-        tuple(f"{number:x}" for number in view.at_damage_limit),
+        members=tuple(members),
+        reports={f"{number:x}": report for number, report in reports.items()},
+        own=own,
+        leader=next((each for each in members if each.is_leader), None),
+        leader_report=lead,
+        at_damage_limit=tuple(f"{number:x}" for number in view.at_damage_limit),
     )
 
 

@@ -94,7 +94,7 @@ def _marks(cluster: Cluster, claim: Claim) -> Iterator[Action]:
         if pod.claim == claim.name and pod.node not in ("", claim.node):
             yield MarkClaim(claim, {"node": pod.node})
     if not claim.is_dependent and not _retains(cluster):
-        yield OwnClaim(claim, True)
+        yield OwnClaim(claim, is_dependent=True)
 
 
 def _retains(cluster: Cluster) -> bool:
@@ -107,7 +107,9 @@ def _retains(cluster: Cluster) -> bool:
 
 def retain_volumes(cluster: Cluster) -> Step | None:
     """Prevent Kubernetes from deleting the claims when the resource is deleted."""
-    actions = [OwnClaim(each, False) for each in cluster.world.claims if each.is_dependent]
+    actions = [
+        OwnClaim(each, is_dependent=False) for each in cluster.world.claims if each.is_dependent
+    ]
     return step(State.UPDATING, "", *actions) if actions and _retains(cluster) else None
 
 

@@ -318,7 +318,9 @@ class _History(EncodedTable):
         return key[:-1] if key is not None and self._is_part(key) else key
 
     def left_compressed(self) -> ReadTable:
-        return _CompressedHistory(self._rows, _REV, self._transaction, self._keys, True)
+        return _CompressedHistory(
+            self._rows, _REV, self._transaction, self._keys, has_checksums=True
+        )
 
     def _internal_rows_count(self) -> int:
         return int(self._transaction.table(Table.META).get(_PARTS_KEY) or b"0")

@@ -73,12 +73,12 @@ def certificate_files(security: TransportSecurity, listener: str) -> tuple[Certi
     trusted = files.get("trusted-ca-file", [])
     return tuple(
         CertificateFile(
-            listener,
-            setting,
-            min(dict(sorted((each.subject, each.expires_at) for each in found)).values()),
-            tuple(sorted({each.sha256 for each in found[:_LISTED_MAX]})),
-            None if setting == "trusted-ca-file" else _chain(found, trusted),
-            0.0
+            listener=listener,
+            setting=setting,
+            expires=min(dict(sorted((each.subject, each.expires_at) for each in found)).values()),
+            digests=tuple(sorted({each.sha256 for each in found[:_LISTED_MAX]})),
+            chain=None if setting == "trusted-ca-file" else _chain(found, trusted),
+            begins=0.0
             if setting == "trusted-ca-file"
             else found[0].certificate.not_valid_before_utc.timestamp(),
         )

@@ -103,7 +103,17 @@ class BoltWriter:
         root = self._end_tree() or self._write_leaf(_Leaf())
         self._flush()
         for page_id in (0, 1):
-            meta = Meta(MAGIC, VERSION, PAGE_BYTES, 0, root, 0, _FREELIST, self._next_page, page_id)
+            meta = Meta(
+                magic=MAGIC,
+                version=VERSION,
+                page_bytes=PAGE_BYTES,
+                flags=0,
+                root=root,
+                sequence=0,
+                freelist=_FREELIST,
+                pages=self._next_page,
+                transaction=page_id,
+            )
             self._pwrite(encode_meta(page_id, meta), page_id * PAGE_BYTES)
         return self._next_page * PAGE_BYTES
 

@@ -200,12 +200,12 @@ class Round:
         requested.last_contact = now
         if response.progress is HashProgress.DONE:
             requested.response = MemberHash(
-                response.sender,
-                response.hash,
-                response.compact_revision,
-                response.users_hash,
-                response.users_revision,
-                response.is_copy,
+                member_id=response.sender,
+                hash=response.hash,
+                compact_revision=response.compact_revision,
+                users_hash=response.users_hash,
+                users_revision=response.users_revision,
+                is_copy=response.is_copy,
             )
         elif response.progress is HashProgress.COMPACTED:
             requested.failure = _NO_DIGEST if self._index else _COMPACTED
@@ -251,7 +251,12 @@ class Round:
         right = _majority_hash({each.member_id: each.hash for each in hashes}, self._voters, copies)
         agreeing = [each.member_id for each in hashes if each.hash == right]
         return RoundResult(
-            self.revision, comparison, tuple(failures), len(hashes), self._index, tuple(agreeing)
+            revision=self.revision,
+            comparison=comparison,
+            failures=tuple(failures),
+            compared_count=len(hashes),
+            applied=self._index,
+            agreeing=tuple(agreeing),
         )
 
     def wake_at(self) -> float:

@@ -76,12 +76,12 @@ def read_request(method: bytes, target: bytes, headers: list[tuple[bytes, bytes]
     path, _, query = text.partition("?")
     pairs = parse_qsl(query, keep_blank_values=True, max_num_fields=_QUERY_PAIRS_MAX)
     return Request(
-        method.decode("ascii"),
-        unquote(path),
-        tuple(pairs),
-        tuple((name.decode("latin-1"), value.decode("latin-1")) for name, value in headers),
-        query,
-        path,
+        method=method.decode("ascii"),
+        path=unquote(path),
+        query=tuple(pairs),
+        headers=tuple((name.decode("latin-1"), value.decode("latin-1")) for name, value in headers),
+        raw_query=query,
+        raw_path=path,
     )
 
 
