@@ -178,7 +178,8 @@ class Supervisor:
         self._entry_mark.clear()
         progress = StartProgress(config.memory_dir or config.runtime_dir, clock.now)
         progress.end()
-        self._start_progress, self._last_progress = LatestResult(progress.read, ""), ""
+        self._start_progress = LatestResult(progress.read, "")
+        self._last_progress = ""
         self._repairs = Repairs(config)
         self._shortages = ShortageWatch()
         self._store_monitor = StoreMonitor(config)
@@ -544,7 +545,9 @@ class Supervisor:
     def status(self) -> NodeStatus:
         if (apply := self._processes.get(APPLY)) is not None and apply.state is None:
             apply.facts = (("progress", text),) if (text := self._start_progress()) else ()
-        now, config, leader = self._clock.now(), self._config, self._leader.leader
+        now = self._clock.now()
+        config = self._config
+        leader = self._leader.leader
         return NodeStatus(
             name=config.name,
             member_id=f"{config.member_id():016x}",

@@ -113,7 +113,8 @@ class Actor:
         report = ActorReport(os.getpid(), self.is_ready, self.facts(), self.metrics(), self.state())
         is_due = now >= self._resend_at or report != self._reported
         if is_due and self.mailbox.send(SUPERVISOR, report):
-            self._reported, self._resend_at = report, now + self.resend_seconds
+            self._reported = report
+            self._resend_at = now + self.resend_seconds
 
     def report_damage(self, damage: DamageFound) -> None:
         """Report a damaged file to the supervisor, which stops the affected actors."""

@@ -438,7 +438,9 @@ class ApplyActor(Actor):
             now = self.clock.now()
         self._long_entry.ended()
         if self._deferred:
-            deferred, self._deferred, self._defers_raft = self._deferred, [], False
+            deferred = self._deferred
+            self._deferred = []
+            self._defers_raft = False
             for sender, message in deferred:
                 self.dispatch(sender, message, now)
         return now

@@ -70,7 +70,8 @@ class AuditActor(Actor):
         self._written_count += batch.count
         if self._is_failing:
             self._log.warning("audit logging resumed", lost_lines=self._lost_now)
-            self._is_failing, self._lost_now = False, 0
+            self._is_failing = False
+            self._lost_now = 0
 
     def advance(self, now: float) -> None:
         """Check at startup that the file is writable. Batches are written by `handle` as they arrive."""

@@ -63,7 +63,9 @@ class CommitDelay:
 
         All members see the clients return at the same moment, which keeps their syncs in step.
         """
-        state, total, returned = self._state, 0, 0
+        state = self._state
+        total = 0
+        returned = 0
         for request in pending:
             if isinstance(request, LogRead) or request.snapshot is not None:
                 return False

@@ -33,7 +33,8 @@ class CpuPressure:
         if worked >= self._cpu_seconds + _CHECK_SECONDS:
             waited = max(self._run_queue_seconds, self._clock.run_queue_seconds())
             share = (waited - self._run_queue_seconds) / (worked - self._cpu_seconds)
-            self._cpu_seconds, self._run_queue_seconds = worked, waited
+            self._cpu_seconds = worked
+            self._run_queue_seconds = waited
             # Reduce the pause slowly, because throttling itself reduces the measured pressure.
             self._pause_ratio = max(
                 self._pause_ratio / 2, PAUSE_MAX * min(1.0, share / _FULL_PRESSURE_SHARE)

@@ -34,4 +34,5 @@ class DiskPressure:
         """Finish the current measurement period and update `pause_seconds`."""
         wanted = _SYNCS_PER_PAUSE * self._seconds / max(1, self._count)
         self.pause_seconds = min(PAUSE_SECONDS_MAX, max(wanted, _DECAY * self.pause_seconds))
-        self._seconds, self._count = 0.0, 0
+        self._seconds = 0.0
+        self._count = 0

@@ -41,7 +41,8 @@ class LogFormat:
     def set_version(self, version: ClusterVersion) -> None:
         """Record the cluster's version. Call this between batches."""
         if version != self._version:
-            self._version, self.checkpoint_floor = version, 0
+            self._version = version
+            self.checkpoint_floor = 0
             self._releaser.drop(0)
         if version.log_version >= LOG_VERSION_CLUSTER:
             self._storage.upgrade()

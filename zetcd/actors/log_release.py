@@ -131,7 +131,8 @@ class LogReleaser:
             return
         last = self._storage.last_index
         if hold.archived >= self._awaited:
-            self._awaited, self._awaited_since = last, now
+            self._awaited = last
+            self._awaited_since = now
             if self.archive_lag is None:
                 directory = Path(self._options.archive_path).parent
                 self._awaited_since -= waited_seconds(directory, hold.archived, time.time())

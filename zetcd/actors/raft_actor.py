@@ -263,7 +263,9 @@ class RaftActor(Actor):
         )
 
     def _other_parts(self) -> list[Part]:
-        reads, liveness, health = self._reads, self._liveness, self._health
+        reads = self._reads
+        liveness = self._liveness
+        health = self._health
         return [
             Part(
                 handlers(

@@ -132,7 +132,9 @@ class SnapshotActor(Actor):
             is_scrubbing: Whether to scan the member's files for damage.
         """
         super().__init__(setting.mailbox, setting.clock)
-        config, clock, incarnation = setting.config, setting.clock, setting.mailbox.incarnation
+        config = setting.config
+        clock = setting.clock
+        incarnation = setting.mailbox.incarnation
         to_raft = partial(self.mailbox.send, RAFT)
         self._checkpointer = Checkpointer(
             config,

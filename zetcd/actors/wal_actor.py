@@ -453,7 +453,8 @@ class WalActor(Actor):
 
     def _restart_for_recovery(self) -> None:
         """Restart this actor and the raft actor, so that recovery can determine how much of the log is valid."""
-        self.exit_code, self.is_running = ExitCode.RESTORE, False
+        self.exit_code = ExitCode.RESTORE
+        self.is_running = False
 
     def _do_upkeep(self, now: float) -> None:
         """Poll the archiver's progress, advance any repair or format change, and pace the background work."""

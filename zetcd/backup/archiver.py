@@ -333,7 +333,8 @@ class Archiver:
     def _continue(
         self, index: Index, digest: bytes, last: Timestamp | None, *, held_from: Index
     ) -> None:
-        self.index, self._digest = index, digest
+        self.index = index
+        self._digest = digest
         self._timestamps = PendingTimestamps(None if last is None else replace(last, index=index))
         self._recorded_poll = 0
         self.revision = 0 if last is None else last.revision
@@ -466,7 +467,8 @@ class Archiver:
         """
         log = self._tail.index
         found = committed_index(log, seen.reported, seen.applied)
-        self.observation, self.committed = seen, min(max(self.committed, found), log.last_index)
+        self.observation = seen
+        self.committed = min(max(self.committed, found), log.last_index)
 
     def _follow(self) -> None:
         """Read new log entries, and start over if the next entry to archive is no longer in the log."""
@@ -497,7 +499,8 @@ class Archiver:
         committed = min(self.committed, self._timestamps.last_index)
         applied = self.observation.applied
         if now >= self._checked_at + _SHARING_SECONDS:
-            self._checks_for_others, self._checked_at = True, now
+            self._checks_for_others = True
+            self._checked_at = now
         if committed > self.index:
             if self._waits_since is None:
                 self._waits_since = now
@@ -509,7 +512,8 @@ class Archiver:
                 self._write_up_to(
                     min(committed, applied.index) if applied and is_known else committed
                 )
-                self._waits_since, self._done_bytes = now, self._tail.read_bytes
+                self._waits_since = now
+                self._done_bytes = self._tail.read_bytes
         if committed <= self.index:
             self._waits_since = None
             self._done_bytes = self._tail.read_bytes
@@ -590,7 +594,8 @@ class Archiver:
         self._timestamps.forget(segment.last)
         if self._polls is not None:
             self._polls.forget(segment.last)
-        self.index, self._digest = segment.last, digest
+        self.index = segment.last
+        self._digest = digest
         self.revision = max(self.revision, *(each.revision for each in timestamps))
         # Retain the newest segment's entries in the log, so that we can verify later that the log and the archive share
         # the same history.

@@ -95,13 +95,16 @@ class BaseUpload:
             return None
         (name, outcome), self._running = self._running, None
         try:
-            size, self.failure = outcome.result(), ""
+            size = outcome.result()
+            self.failure = ""
             return name, size
         except CorruptCheckpoint as error:
-            self._damaged, self.failure = name, str(error)
+            self._damaged = name
+            self.failure = str(error)
             self._log.error("a damaged checkpoint was not archived", error=str(error))
         except OSError as error:
-            self._not_before, self.failure = now + _PAUSE_SECONDS, str(error)
+            self._not_before = now + _PAUSE_SECONDS
+            self.failure = str(error)
             self._log.warning("cannot write a base backup; will try again", error=str(error))
         return None
 
@@ -159,7 +162,8 @@ class BaseSchedule:
         self._since = SinceBase(0, 0, 0, 0, 0)
         #: The sizes of the segments that end after the newest base backup.
         self._segments: dict[SegmentName, int] = {}
-        self._request_wait, self._upload_wait = _RandomWait(), _RandomWait()
+        self._request_wait = _RandomWait()
+        self._upload_wait = _RandomWait()
         #: The member's disk key as last observed; see `MemberObservation.disk_key`.
         self._disk_key: str | None = None
         #: The encryption keys used by the newest base backup, or None if unknown. The set is empty if there is no base
@@ -230,7 +234,8 @@ class BaseSchedule:
         self._base_ms = manifest.written_ms if manifest else 0
         is_served = index >= self._serving_index and not has_gap and self._is_usable(manifest)
         if is_served and not self._upload.is_running:
-            self.requested_index, self._is_overdue = 0, False
+            self.requested_index = 0
+            self._is_overdue = False
 
     def _is_usable(self, manifest: Manifest | None) -> bool:
         """Return whether a base backup is finished, and can be restored with this member's current keys."""
@@ -312,14 +317,17 @@ class BaseSchedule:
         self, reason: str, index: Index, now: float, seen: MemberObservation
     ) -> None:
         """Request a checkpoint at or after ``index``, the last archived entry."""
-        self.requested_index, self._requested_at, self._may_shrink = index, now, True
+        self.requested_index = index
+        self._requested_at = now
+        self._may_shrink = True
         self._serving_index = max(self._since.base_index + 1, seen.downgrade_index)
         if reason == "keys":
             # Any of the entries archived so far may require the retired key.
             self._serving_index = index
             pause = 2 * self._key_pause if self._requested[0] == seen.disk_key else 0.0
             self._key_pause = min(max(pause, _KEY_PAUSE_SECONDS_MIN), _KEY_PAUSE_SECONDS_MAX)
-            self._requested, self._keys_not_before = (seen.disk_key, index), now + self._key_pause
+            self._requested = (seen.disk_key, index)
+            self._keys_not_before = now + self._key_pause
         self._log.info("a base backup is due", reason=reason)
 
     def step(self, now: float, index: Index, seen: MemberObservation, *, waits: bool) -> None:
@@ -372,7 +380,8 @@ class BaseSchedule:
         self._log.info("base backup written", entry=name.index, bytes=size)
         self.written_count += 1
         if name.index >= self.requested_index:
-            self.requested_index, self._is_overdue = 0, False
+            self.requested_index = 0
+            self._is_overdue = False
         self.refresh(self._archive.recent_sizes())
 
     def close(self) -> None:

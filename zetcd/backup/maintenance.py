@@ -141,7 +141,8 @@ class ArchiveMaintenance:
         After a forward clock jump, every file would appear to have expired.
         """
         offset = time.time() - now
-        jump, self._clock_offset = offset - self._clock_offset, offset
+        jump = offset - self._clock_offset
+        self._clock_offset = offset
         if self._retention and jump > max(_CLOCK_SECONDS_MAX, self._retention.seconds / 10):
             self._paused_until = now + self._retention.seconds
             self._log.warning(
@@ -216,7 +217,8 @@ class ArchiveMaintenance:
 
     def _begin_proof(self, archiver: Archiver, now: float) -> bool:
         if not self._proof_index:
-            self._proof_index, self._proof_since = archiver.committed, now
+            self._proof_index = archiver.committed
+            self._proof_since = now
         # After a key change, the secret key (the age identity) may be unable to decrypt anything older than the
         # upcoming base backup.
         awaits_base = archiver.bases.requested_index and not archiver.bases.failure
@@ -277,7 +279,8 @@ class ArchiveMaintenance:
         before = read_summary(directory) or ArchiveSummary()
         rivalry = before.rivalry
         if self._rivalry_check and self._rivalry_check.done():
-            rivalry, self._rivalry_check = self._rivalry_check.result(), None
+            rivalry = self._rivalry_check.result()
+            self._rivalry_check = None
         summary = replace(
             self._summary or before,
             rivalry=rivalry,

@@ -47,7 +47,9 @@ def observation_of(status: NodeStatus | None) -> MemberObservation:
     """Extract the log position from a node's status. ``status`` is None if the node did not respond."""
     if status is None:
         return MemberObservation()
-    raft, wal, apply = status.states.raft, status.states.wal, status.states.apply
+    raft = status.states.raft
+    wal = status.states.wal
+    apply = status.states.apply
     encryption = None if apply is None else apply.encryption or EncryptionProgress()
     return MemberObservation(
         None if raft is None else ReportedCommit(raft.term, raft.committed),

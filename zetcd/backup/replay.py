@@ -235,7 +235,8 @@ class ArchiveReplay:
         state = self.state
         if bump:
             bump_revision(state, bump)
-        state.consistent_index, state.applied_term = restored_index(founders), BOOTSTRAP_TERM
+        state.consistent_index = restored_index(founders)
+        state.applied_term = BOOTSTRAP_TERM
         with self.backend.write() as transaction:
             reset_for_new_cluster(transaction, identity, founders)
             save_state(transaction, state)

@@ -193,14 +193,18 @@ class StoredArchive:
         try:
             folders = filter(None, map(parse_folder, self._store.folders()))
             own = (suffix for cluster_id, suffix in folders if cluster_id == self.cluster_id)
-            found, self.denial = [self.of_history(each).lineage() for each in own], ""
+            found = [self.of_history(each).lineage() for each in own]
+            self.denial = ""
         except PermissionError as error:
-            found, self.denial = self._lineages_by_name(history), str(error)
+            found = self._lineages_by_name(history)
+            self.denial = str(error)
         return sorted(found)
 
     def _lineages_by_name(self, history: str) -> list[Lineage]:
         own = self.lineage()
-        found, tried, history = [own], {own.suffix}, history or own.history
+        found = [own]
+        tried = {own.suffix}
+        history = history or own.history
         while untried := set(likely_suffixes(found, history)) - tried:
             tried |= untried
             for folder in map(self.of_history, untried):

@@ -381,7 +381,8 @@ class ArchiverLoop:
             return self._on_failure(error, is_last=is_last)
         if self._reported and self._archiver is not None:
             self._log.info("archiving again", entry=self._archiver.index)
-        self._pause, self._reported = POLL_SECONDS, ""
+        self._pause = POLL_SECONDS
+        self._reported = ""
         return self._pause
 
     def _step(self, *, is_last: bool) -> None:

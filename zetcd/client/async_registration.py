@@ -116,7 +116,8 @@ class AsyncRegistration:
                 self.lease_id = 0
         if not self.lease_id:
             grant = await client.lease_grant(self._ttl, timeout=timeout)
-            self.lease_id, self._ttl = grant.id, grant.ttl
+            self.lease_id = grant.id
+            self._ttl = grant.ttl
         await client.put(self.key, self._value, lease=self.lease_id, timeout=timeout)
         self._clock = LeaseClock(begun + self._ttl)
 

@@ -132,7 +132,8 @@ class PrefixCache(_AcceptsText, Mapping[bytes, bytes]):
 
     def _reset_after_fork(self) -> None:
         """Refresh the cache before the first read in a forked child, since it may be long out of date."""
-        self._mutex, self._watch = threading.RLock(), None
+        self._mutex = threading.RLock()
+        self._watch = None
         if self._applying is not None:
             self._apply(self._applying)
         if self._should_run():
@@ -172,7 +173,8 @@ class PrefixCache(_AcceptsText, Mapping[bytes, bytes]):
         """List the keys under the prefix, and return a watch for all subsequent changes."""
         values, revision = self._list()
         with self._mutex:
-            self._values, self._revision = values, revision
+            self._values = values
+            self._revision = revision
         welcome = self._client._session.welcome
         self._watch = watch = self._client.watch_prefix(
             self._prefix,
@@ -186,7 +188,8 @@ class PrefixCache(_AcceptsText, Mapping[bytes, bytes]):
         client, timeout = self._client, self._timeout
         start, end = prefix_range(self._prefix)
         page = client.range(start, end, limit=PAGE_KEYS, timeout=timeout)
-        self._connection, revision = client._session.connection, page.header.revision
+        self._connection = client._session.connection
+        revision = page.header.revision
         values = {each.key: each.value for each in page.kvs}
         while page.more:
             start = page.kvs[-1].key + b"\0"

@@ -36,7 +36,9 @@ class ResponseLost(UnknownOutcome):
 
     def __init__(self, cause: ZetcdError) -> None:
         super().__init__("the write was executed, but its response was lost")
-        self.number, self.text, self.code = UnknownOutcome.number, cause.text, cause.code
+        self.number = UnknownOutcome.number
+        self.text = cause.text
+        self.code = cause.code
 
 
 class CanceledInFlight(Canceled, UnknownOutcome):
@@ -170,7 +172,8 @@ class Call:
 def unknown_outcome(cause: ZetcdError) -> UnknownOutcome:
     """Wrap ``cause`` in an `UnknownOutcome` error, preserving its text and code."""
     error = UnknownOutcome(cause.detail or "the outcome is unknown")
-    error.text, error.code = cause.text, cause.code
+    error.text = cause.text
+    error.code = cause.code
     error.__cause__ = cause
     return error
 

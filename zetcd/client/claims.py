@@ -157,7 +157,9 @@ class Claim(Generic[Mutex]):
         return own
 
     def _enqueue(self, value: bytes) -> Generator[Step, StepResult, tuple[Ownership, bool]]:
-        before, self._revision, self._is_abandoned = self._revision, 0, True
+        before = self._revision
+        self._revision = 0
+        self._is_abandoned = True
         earlier_unfenced = self._unfenced_before
         if earlier_unfenced is None:
             self._unfenced_before = self._fence.unfenced_count
@@ -168,10 +170,12 @@ class Claim(Generic[Mutex]):
             )
         except ZetcdError as error:
             if not isinstance(error, UnknownOutcome):
-                self._revision, self._is_abandoned = before, False
+                self._revision = before
+                self._is_abandoned = False
                 self._unfenced_before = earlier_unfenced
             raise
-        self._revision, self._is_abandoned = own.fencing_token, False
+        self._revision = own.fencing_token
+        self._is_abandoned = False
         if self._is_fenced():
             self._unfenced_before = None
         elif not unanswered:
@@ -205,7 +209,8 @@ class Claim(Generic[Mutex]):
             if self._revision:
                 self._is_abandoned = True
                 yield from recipe.release(Ownership(self.contender.key, self._revision))
-        self._revision, self._is_abandoned = 0, False
+        self._revision = 0
+        self._is_abandoned = False
         if is_fenced:
             self._unfenced_before = None
 
@@ -351,7 +356,10 @@ class Holding(Generic[Mutex]):
     def _hold(self, caller: Caller, claim: Claim[Mutex], own: Ownership) -> None:
         """Record a successful acquisition."""
         with self._guard:
-            self._holder, self._claim, self._own, self._inner_count = caller, claim, own, 0
+            self._holder = caller
+            self._claim = claim
+            self._own = own
+            self._inner_count = 0
             claim.holding = self
 
     def _is_in_block(self, caller: Caller) -> bool:
@@ -375,7 +383,8 @@ class Holding(Generic[Mutex]):
         with self._guard:
             now = time.monotonic()
             if self._refusing_token != self.fencing_token or self._holder in (None, *self._blocks):
-                self._refusing_token, self._refusing_since = self.fencing_token, now
+                self._refusing_token = self.fencing_token
+                self._refusing_since = now
             return now - self._refusing_since
 
     def _take_from(self, caller: Caller | None) -> Claim[Mutex] | None:
@@ -383,7 +392,10 @@ class Holding(Generic[Mutex]):
         with self._guard:
             if caller is not self._holder:
                 return None
-            claim, self._claim, self._holder, self._inner_count = self._claim, None, None, 0
+            claim = self._claim
+            self._claim = None
+            self._holder = None
+            self._inner_count = 0
             if claim is not None:
                 claim.holding = None
             return claim

@@ -125,7 +125,9 @@ class Client(Calls):
     def _submit(self, call: Call) -> None:
         with self._locked():
             self._check_open()
-            session, waiters, now = self._session, self._waiters, self._now()
+            session = self._session
+            waiters = self._waiters
+            now = self._now()
             # First, process any frames received since the last call, because they may show that the session has been
             # closed.
             if session.state is SessionState.READY and not waiters.polling:
@@ -141,7 +143,9 @@ class Client(Calls):
 
         While waiting, handle the session's I/O unless another thread is already doing so.
         """
-        mutex, waiters, waiter = self._locked(), self._waiters, Waiter(is_over)
+        mutex = self._locked()
+        waiters = self._waiters
+        waiter = Waiter(is_over)
         is_turn_due = is_late = False
         try:
             while True:
@@ -178,7 +182,9 @@ class Client(Calls):
 
     def _run_once(self) -> None:
         """Read the available frames and process any expired timers."""
-        session, transport, now = self._session, self._transport, time.monotonic()
+        session = self._session
+        transport = self._transport
+        now = time.monotonic()
         self._has_backlog = False
         try:
             # The order matters: frames received before a disconnect must be processed before the disconnect itself.
@@ -209,7 +215,9 @@ class Client(Calls):
 
     def _flush(self) -> None:
         """Carry out the session's pending actions, and wake the affected threads."""
-        session, transport, waiters = self._session, self._transport, self._waiters
+        session = self._session
+        transport = self._transport
+        waiters = self._waiters
         while session.state is not SessionState.CLOSED:
             try:
                 if (session.connection.number if session.connection else 0) != transport.number:

@@ -97,7 +97,8 @@ class Keyring:
         files = with_absolute_paths(self._files)
         own = _OWN_KEYS.load(files, self._read_own)
         servers = _SERVER_KEYS.load(files, self._read_servers)
-        self._loaded, self._keys_count = (own, servers), len(servers.keys)
+        self._loaded = (own, servers)
+        self._keys_count = len(servers.keys)
         return own.keys, servers.keys
 
     def _read_own(self) -> KeyPair:

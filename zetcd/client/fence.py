@@ -51,7 +51,8 @@ class Fence:
             self.unfenced_count += 1
             return False
         if self.call is None:
-            self._secret, self._last_id = self._session_secret, 0
+            self._secret = self._session_secret
+            self._last_id = 0
         self._last_id = max(self._last_id, write.request_id)
         return True
 
@@ -101,10 +102,13 @@ class Fence:
             elif write.request_id in executed:
                 failed.append((write, ResponseLost(write.last_error)))
             else:
-                write.is_sent, write.last_error = False, None
+                write.is_sent = False
+                write.last_error = None
                 to_send.append(write)
         to_send += self.held
-        self.call, self.held, self.unresolved = None, [], []
+        self.call = None
+        self.held = []
+        self.unresolved = []
         return to_send, failed
 
 

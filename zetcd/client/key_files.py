@@ -49,5 +49,6 @@ class KeyFiles(Generic[T]):
                 raise
             return earlier
         loaded = self._loaded.setdefault(files, LoadedKeys(keys, user_id))
-        loaded.keys, loaded.user_id = keys, user_id
+        loaded.keys = keys
+        loaded.user_id = user_id
         return loaded

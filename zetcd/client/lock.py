@@ -88,10 +88,12 @@ class LeaseSession:
         begun = time.monotonic()
         if lease_id:
             renewal = client.keep_alive_once(lease_id)
-            self.lease_id, self.ttl = renewal.id, renewal.ttl
+            self.lease_id = renewal.id
+            self.ttl = renewal.ttl
         else:
             grant = client.lease_grant(ttl)
-            self.lease_id, self.ttl = grant.id, grant.ttl
+            self.lease_id = grant.id
+            self.ttl = grant.ttl
         #: Set when the lease expires. Any lock or leadership held through the lease is lost at that point.
         self.lost = threading.Event()
         self._on_lost = on_lost

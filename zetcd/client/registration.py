@@ -116,7 +116,8 @@ class Registration:
                 self.lease_id = 0
         if not self.lease_id:
             grant = client.lease_grant(self._ttl, timeout=timeout)
-            self.lease_id, self._ttl = grant.id, grant.ttl
+            self.lease_id = grant.id
+            self._ttl = grant.ttl
         client.put(self.key, self._value, lease=self.lease_id, timeout=timeout)
         self._clock = LeaseClock(begun + self._ttl)
 

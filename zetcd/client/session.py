@@ -541,7 +541,9 @@ class ClientSession:
 
     def adopt(self, user: str, password: str, token: str) -> None:
         """Use the credentials of the newly logged-in ``user`` for all subsequent requests."""
-        self._login.user, self._login.password, self._login.token = user, password, token
+        self._login.user = user
+        self._login.password = password
+        self._login.token = token
         self._login.request_id = self._last_id
 
     def _log_in(self, now: float) -> None:

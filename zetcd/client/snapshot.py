@@ -22,7 +22,9 @@ def download_steps(
     import hashlib  # noqa: PLC0415 - loads OpenSSL, which few commands need
 
     digest = hashlib.sha256()
-    offset, snapshot_id, tail = 0, 0, b""
+    offset = 0
+    snapshot_id = 0
+    tail = b""
     while True:
         part = yield SnapshotReadRequest(snapshot_id, offset)
         write(part.blob)

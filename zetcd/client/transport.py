@@ -92,7 +92,8 @@ class EndpointResolver:
     def begin(self, endpoint: str) -> str:
         """Return the address to connect to, or "" if the host name is still being resolved (see `resolved_address`)."""
         was_in_vain = self._is_waiting
-        self._is_waiting, self.error = False, ""
+        self._is_waiting = False
+        self.error = ""
         self._host = ""
         if not has_name(endpoint):
             return endpoint
@@ -279,12 +280,14 @@ class Transport:
         monitor = self._context.socket(zmq.PAIR)
         monitor.setsockopt(zmq.LINGER, 0)
         monitor.connect(address)
-        self._socket, self._monitor, self.number = socket, monitor, number
-        self._failure, self._held, self._is_proven = "", None, False
-        self._endpoint, self._permanent_failure = (
-            endpoint,
-            self._port_diagnoser.connecting(endpoint),
-        )
+        self._socket = socket
+        self._monitor = monitor
+        self.number = number
+        self._failure = ""
+        self._held = None
+        self._is_proven = False
+        self._endpoint = endpoint
+        self._permanent_failure = self._port_diagnoser.connecting(endpoint)
         if self._permanent_failure:
             return
         try:

@@ -35,7 +35,9 @@ def unless_stalled(read: Callable[[], _T], label: str, seconds: int = _STALL_SEC
             result.set_exception(error)
 
     Thread(target=run, daemon=True).start()
-    used, idle, began = 0.0, 0, time.monotonic()
+    used = 0.0
+    idle = 0
+    began = time.monotonic()
     while idle < seconds and not wait([result], 1).done:
         show_progress(f"{label}: {time.monotonic() - began:.0f} s")
         # The clock ends with its thread.

@@ -59,7 +59,8 @@ class _Job:
             result = self.hashing.step(transaction, records_max=SLICE_RECORDS)
             if result is None:
                 return False
-            self.hash, self.compact_revision = result.hash, result.compact_revision
+            self.hash = result.hash
+            self.compact_revision = result.compact_revision
             self.digesting = IncrementalDigest(users)
         digested = self.digesting.step(users)
         if digested is not None:

@@ -334,7 +334,9 @@ def needed_limits(config: Config) -> tuple[tuple[str, str, int, str], ...]:
 
     Each limit is a tuple of (section, name, minimum value, description of what must fit within the limit).
     """
-    gateway, raft, request = config.gateway, config.raft, config.max_request_bytes
+    gateway = config.gateway
+    raft = config.raft
+    request = config.max_request_bytes
     batch = gateway.batch_bytes_max + request + _FRAME_OVERHEAD_BYTES
     frame = request + _REQUEST_OVERHEAD_BYTES
     gateway_batch = "gateway.batch-bytes-max plus max-request-bytes"

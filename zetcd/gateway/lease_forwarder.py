@@ -107,7 +107,8 @@ class LeaseForwarder:
         if requested is None:
             return
         if response.error and not response.body:
-            requested.send_at, requested.sent = now + RETRY_SECONDS, None
+            requested.send_at = now + RETRY_SECONDS
+            requested.sent = None
             return
         del self._inflight[response.request_id]
         bodies = _BODIES.decode(response.body)
@@ -146,7 +147,8 @@ class LeaseForwarder:
     def resend(self, now: float) -> None:
         """Resend all requests immediately, because the raft actor has restarted or the leader has changed."""
         for requested in self._inflight.values():
-            requested.send_at, requested.sent = now, None
+            requested.send_at = now
+            requested.sent = None
 
     def wake_at(self) -> float:
         """Return the time at which to call `take` next, or infinity if nothing is due until new input arrives."""

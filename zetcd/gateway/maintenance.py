@@ -264,7 +264,8 @@ class Maintenance:
             error = SnapshotUnavailable(part.failure)
             if part.is_disk_failure:
                 # etcdctl would retry UNAVAILABLE for minutes.
-                error.code, error.retry = Code.RESOURCE_EXHAUSTED, RetryClass.NEVER
+                error.code = Code.RESOURCE_EXHAUSTED
+                error.retry = RetryClass.NEVER
             self._replies.fail(pending, error)
         else:
             response = SnapshotReadResponse(

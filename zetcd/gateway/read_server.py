@@ -229,7 +229,8 @@ class ReadServer:
         self._queue.wake(now, ITERATION_COST_MAX)
         with self._backend.read() as transaction:
             iteration = self._context
-            iteration.term, iteration.transaction = term, transaction
+            iteration.term = term
+            iteration.transaction = transaction
             iteration.view = View(transaction, blocks=self._blocks)
             self._is_auth_enabled = self._authorizer.refresh(transaction)
             while self._probes:
@@ -347,7 +348,8 @@ class ReadServer:
         if isinstance(error, Compacted) and response.starts_count < _STARTS_MAX:
             if isinstance(pending.owner, CollectingRangeRecipient):
                 pending.owner.forget(pending.request_id)
-                pending.parts_bytes, response.has_sent = 0, False
+                pending.parts_bytes = 0
+                response.has_sent = False
             if not response.has_sent:
                 response.slices = None
                 self._queue.add(response)
@@ -412,7 +414,8 @@ class ReadServer:
             if not self._replies.respond_part(pending, response.part):
                 self._wait_for_client(response, now)
                 return
-            response.part, response.has_sent = None, True
+            response.part = None
+            response.has_sent = True
             # Once sending has begun, the request does not time out as long as the client keeps reading.
             pending.deadline = max(pending.deadline, now + self._stall_seconds)
         if pending.is_open:
@@ -427,7 +430,8 @@ class ReadServer:
         """Schedule a read to be retried. It will not time out as long as the client keeps reading."""
         taken_bytes = self._replies.consumed_bytes(response.pending)
         if taken_bytes != response.consumed_bytes:
-            response.consumed_bytes, response.consumed_at = taken_bytes, now
+            response.consumed_bytes = taken_bytes
+            response.consumed_at = now
         seconds = self._stall_seconds
         # While memory is low, other reads are waiting for the memory that this one holds.
         if not (self._queue.is_memory_low and response.is_large):

@@ -305,7 +305,9 @@ class RequestPipeline:
         )
 
     def metrics(self) -> tuple[MetricSample, ...]:
-        proposals, rounds, audit = self._queues.proposals, self._queues.rounds, self.audit
+        proposals = self._queues.proposals
+        rounds = self._queues.rounds
+        audit = self.audit
         lost_lines: tuple[MetricSample, ...] = ()
         if audit is not None:
             lost_lines = (

@@ -87,16 +87,19 @@ class WriteCheck:
         #: The time at which the ongoing write problem was first detected.
         self._detected_at = _NEVER
         #: The cutover attempt that is pausing clients, and the time at which it was first detected.
-        self._held_attempt, self._held_since = 0, _NEVER
+        self._held_attempt = 0
+        self._held_since = _NEVER
 
     def failed(self, pending: Pending, error: ZetcdError, now: float) -> None:
         """Record the error of a failed request."""
         if pending.started < self._since or not _is_write_failure(pending, error):
             return
         if not self._failures or now - self._last_failed_at > _GAP_SECONDS_MAX:
-            self._failures, self._first_failed_at = 0, now
+            self._failures = 0
+            self._first_failed_at = now
         self._failures += 1
-        self._last_failed_at, self._error = now, error.text
+        self._last_failed_at = now
+        self._error = error.text
 
     def check(self, now: float, listeners: str = "") -> tuple[Cause, str] | None:
         """Send a probe if one is due, and return the reason why clients cannot write, or None if they can.
@@ -111,7 +114,8 @@ class WriteCheck:
         self._count(now)
         self._record_hold(now)
         if self._is_probe_due(now):
-            self._probed_at, self._waits_since = now, min(self._waits_since, now)
+            self._probed_at = now
+            self._waits_since = min(self._waits_since, now)
             self._queues.to_raft.append(self._queues.proposals.probe())
         found = (Cause.LISTENER, listeners) if listeners else self._cause(now)
         self._detected_at = _NEVER if found is None else min(self._detected_at, now)
@@ -121,12 +125,14 @@ class WriteCheck:
         """Record the outcomes of the proposals since the last check."""
         to, proposals = self._queues, self._queues.proposals
         if proposals.results_count != self._results:
-            self._last_result_at, self._waits_since = now, _NEVER
+            self._last_result_at = now
+            self._waits_since = _NEVER
         elif proposals.batches_count != self._batches:
             self._waits_since = min(self._waits_since, now)
         if proposals.written_count != self._written:
             self._failures = 0
-        self._batches, self._results = proposals.batches_count, proposals.results_count
+        self._batches = proposals.batches_count
+        self._results = proposals.results_count
         self._written = proposals.written_count
         is_serving = (
             to.info.leader != 0 and to.gate.serving_state.obstacle(Requirement.FORWARDING) is None
@@ -141,7 +147,8 @@ class WriteCheck:
         if serving_state.obstacle(Requirement.PRIMARY) is not Obstacle.HELD:
             self._held_since = _NEVER
         elif serving_state.record.attempt != self._held_attempt:
-            self._held_attempt, self._held_since = serving_state.record.attempt, now
+            self._held_attempt = serving_state.record.attempt
+            self._held_since = now
 
     def _reset_failures(self, since: float, now: float) -> None:
         """Discard earlier failures after a leader change.
@@ -149,8 +156,11 @@ class WriteCheck:
         Earlier failures no longer apply, because the new leader has just committed an entry and older proposals may
         have been lost.
         """
-        self._since, self._term = since, self._queues.info.term
-        self._last_result_at, self._waits_since, self._failures = now, _NEVER, 0
+        self._since = since
+        self._term = self._queues.info.term
+        self._last_result_at = now
+        self._waits_since = _NEVER
+        self._failures = 0
 
     def _is_probe_due(self, now: float) -> bool:
         if self._waits_since != _NEVER:

@@ -156,7 +156,9 @@ def _logged_voters(survey: Survey) -> Sequence[NodeID]:
     """Return the voters according to the log and the checkpoints, because a power failure leaves no store."""
     if survey.log is not None:
         return conf_at_end(survey.log).voters
-    base, conf, index = survey.recovery.base, ConfState(), 0
+    base = survey.recovery.base
+    conf = ConfState()
+    index = 0
     if base is not None:
         if base not in survey.checkpoints:
             return ()  # The recovery starts from a store, which lists the members itself.

@@ -112,7 +112,9 @@ def _valid_batches(
 
 
 def _batches_in(file: File, segment: SegmentHeader, seed: int) -> Iterator[Batch]:
-    offset, window, base = SEGMENT_HEADER_BYTES, b"", 0
+    offset = SEGMENT_HEADER_BYTES
+    window = b""
+    base = 0
     while offset < segment.segment_bytes:
         if offset + BATCH_ALIGNMENT_BYTES > base + len(window):
             window, base = _read(file, WINDOW_BYTES, offset), offset

@@ -225,7 +225,9 @@ def _starts_unaided(survey: Survey, conf: ConfState) -> bool:
 
 def _sufficient_log(survey: Survey) -> LogContent | None:
     """Return the existing log if it can be reused, meaning that a normal startup would recover all data from it."""
-    log, recovery, end = survey.log, survey.recovery, survey.recovery.recoverable
+    log = survey.log
+    recovery = survey.recovery
+    end = survey.recovery.recoverable
     if (
         log is None
         or not recovery.is_regular
@@ -347,7 +349,9 @@ def _write(  # noqa: PLR0913
 
     If ``snapshot`` is given, a new log is started from it.
     """
-    directory, end, own = str(survey.paths.wal_dir), survey.recovery.recoverable, identity.member_id
+    directory = str(survey.paths.wal_dir)
+    end = survey.recovery.recoverable
+    own = identity.member_id
     options = LogOptions(cluster_id=identity.cluster_id, member_id=own)
     if snapshot is not None:
         set_log_aside(

@@ -97,7 +97,9 @@ def dismiss(paths: MemberPaths, history_id: int) -> None:
     """
     if not contains_log(str(paths.wal_dir)):
         raise no_log(paths)
-    files, directory, file = OSFileSystem(), str(paths.wal_dir), paths.wal_dir / HISTORY_NAME
+    files = OSFileSystem()
+    directory = str(paths.wal_dir)
+    file = paths.wal_dir / HISTORY_NAME
     if not file.exists():
         raise _unknown_history_error(history_id, HistoryState())
     with as_owner_of(paths.owned_file(file)), closing(DataDirectory.open(paths.data_dir)):

@@ -56,7 +56,9 @@ def roll_back_to_copy(paths: MemberPaths) -> None:
     with closing(read_verified_log(paths)) as log:
         has_others = any(each != log.member_id for each in _voters(log))
         if has_others:
-            files, directory, log_id = OSFileSystem(), str(paths.wal_dir), log.index.log_identity.id
+            files = OSFileSystem()
+            directory = str(paths.wal_dir)
+            log_id = log.index.log_identity.id
             state = read_history_state(files, directory, log_id)
             outdated = replace(state, counts_since=0, is_outdated=True)
             write_history_state(files, directory, log_id, outdated)

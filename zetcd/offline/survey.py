@@ -111,7 +111,8 @@ class Survey:
         Raises:
             OSError: a file cannot be read for a reason other than damage.
         """
-        self.paths, self.progress = paths, progress
+        self.paths = paths
+        self.progress = progress
         #: The member's identity, or None if it could not be determined from any file.
         self.identity: Identity | None = None
         #: The member table from the first intact store that was found.

@@ -105,8 +105,11 @@ class Cluster:
 
     def __init__(self, observed: ObservedState, record: Record) -> None:
         """Build the cluster view from the objects in ``observed`` that belong to the volume set named in ``record``."""
-        self.world, self.record, self.spec = observed, record, record.accepted
-        self.now, self.waits = observed.now, observed.waits
+        self.world = observed
+        self.record = record
+        self.spec = record.accepted
+        self.now = observed.now
+        self.waits = observed.waits
         self.names = Names.of(observed.name, observed.namespace, self.spec.tls)
         self.template = desired_template(observed, self.spec, record.incarnation, record.applied)
         self.job = next((e for e in observed.pods if e.restore not in ("", ARCHIVE_CHECK)), None)
@@ -142,7 +145,9 @@ class Cluster:
         by_name = {each.name: each for each in self.health.values()}
         found = []
         for name in sorted({*claims, *listed}, key=number_of):
-            claim, pod, row = claims.get(name), pods.get(name), listed.get(name)
+            claim = claims.get(name)
+            pod = pods.get(name)
+            row = listed.get(name)
             health = self.health.get(f"{row.id:x}") if row else by_name.get(name)
             node = observed.nodes.get((pod and pod.node) or (claim and claim.node) or "", Node())
             response = observed.answers.get(name, MemberReport())

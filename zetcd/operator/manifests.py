@@ -175,7 +175,9 @@ def member_pod(owner: Owner, order: CreatePod) -> Json:
 
     The member's configuration is stored in a pod annotation, so it cannot change independently of the pod.
     """
-    names, template, name = owner.names, order.template, order.claim.member
+    names = owner.names
+    template = order.template
+    name = order.claim.member
     pod = _Pod(owner, template, order.claim)
     config = PurePosixPath(paths.CONFIG_PATH)
     source = {"fieldPath": f"metadata.annotations['{key_of('config')}']"}
@@ -215,7 +217,9 @@ def job_pod(owner: Owner, order: CreateJob) -> Json:
 
     The pod either restores data into a volume or forces a new single-member cluster from the volume's data.
     """
-    source, member, backup = order.restore.source, order.claim.member, order.template.backup
+    source = order.restore.source
+    member = order.claim.member
+    backup = order.template.backup
     pod, url = _Pod(owner, order.template, order.claim), owner.names.peer_url(member)
     founder = [
         f"--data-dir={paths.DATA_PATH}",
@@ -265,7 +269,9 @@ class _Pod:
     """A pod manifest builder that accumulates volumes as containers are added."""
 
     def __init__(self, owner: Owner, template: Template, volume: Claim) -> None:
-        self._owner, self._template, self._claim = owner, template, volume
+        self._owner = owner
+        self._template = template
+        self._claim = volume
         self._volumes: list[Json] = []
         self._mounts: list[Json] = []
         self._variables: dict[str, str] = {}

@@ -237,7 +237,9 @@ def _backup(cluster: Cluster) -> Json:
 
 
 def _member(cluster: Cluster, replica: Replica) -> Json:
-    health, pod, claim = replica.health, replica.pod, replica.claim
+    health = replica.health
+    pod = replica.pod
+    claim = replica.claim
     member = {
         "name": replica.name,
         "id": claim and claim.member_id,

@@ -226,7 +226,9 @@ class ZmqClientSocket:
         """Convert a message from an encrypted connection to a `ClientFrame`, or return None to ignore it."""
         if part.more:
             return ClientFrame(routing_id, None)
-        frame, mark, marks = part.bytes, door.connection_tag(part), self.connections.marks
+        frame = part.bytes
+        mark = door.connection_tag(part)
+        marks = self.connections.marks
         if marks.get(routing_id, mark) != mark:
             # The routing id of a closed connection has been taken over by another connection.
             self.connections.closing.setdefault(routing_id, False)

@@ -96,7 +96,8 @@ class NativeKeys:
 
     def _set_client_keys(self, clients: dict[bytes, str]) -> None:
         """Replace the allowed client keys, revoking any that were removed or reassigned to another user."""
-        before, self._clients = self._clients or {}, clients
+        before = self._clients or {}
+        self._clients = clients
         self._revoked.extend(key for key, name in before.items() if clients.get(key) != name)
 
     def take_revoked(self) -> set[bytes]:

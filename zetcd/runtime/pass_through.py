@@ -104,7 +104,8 @@ class _Connection:
     def __init__(self, owner: PassThrough, client: socket.socket, source: socket.socket) -> None:
         self._owner = owner
         self._loop = owner.loop
-        self._client, self._source = client, source
+        self._client = client
+        self._source = source
         #: How many of the connection's two directions are still open.
         self._open = 2
         owner.connections.add(self)

@@ -38,7 +38,8 @@ class SourceFence:
 
     def __init__(self, source: SourceClient, standby: StandbyStatus) -> None:
         self._source = source
-        self._own, self.peer = standby.cluster_id, standby.record.peer
+        self._own = standby.cluster_id
+        self.peer = standby.record.peer
         self._is_zetcd: bool | None = None
         #: Timeout for each call that `settle_once` makes.
         self.timeout = _SETTLE_SECONDS
@@ -219,7 +220,9 @@ class CutoverCleaner:
         record = status.record
         seen = (source, record.is_standby, record.attempt, record.phase)
         if seen != self._last_observed or self._fence is None:
-            self._last_observed, self._since, self._next_at = seen, monotonic(), 0.0
+            self._last_observed = seen
+            self._since = monotonic()
+            self._next_at = 0.0
             self._fence = SourceFence(source, status)
         if monotonic() < self._next_at or not record.attempt or record.is_forced:
             return []

@@ -59,7 +59,9 @@ class ReplicationBlocked(Exception):
         ``detail`` is reported publicly. ``private`` may contain keys and addresses, so it is only logged.
         """
         super().__init__(obstacle, detail, private)
-        self.obstacle, self.detail, self.private = obstacle, detail, private
+        self.obstacle = obstacle
+        self.detail = detail
+        self.private = private
 
 
 class SourceIdentity(NamedTuple):
@@ -122,7 +124,8 @@ class RevisionAssembler:
 
         The encoded size of each subsequent revision must not exceed ``bytes_max``.
         """
-        self._start, self._bytes_max = start, bytes_max
+        self._start = start
+        self._bytes_max = bytes_max
         self._events: list[Event] = []
         self._revision = self._size = 0
 
@@ -153,7 +156,8 @@ class RevisionAssembler:
         If the watch's first revision exceeds the size limit, no events are returned for it.
         """
         events = tuple(self._events) if self._size <= self._bytes_max else ()
-        self._events, self._size = [], 0
+        self._events = []
+        self._size = 0
         return events
 
 
@@ -172,7 +176,8 @@ class Follower:
         #: watch starts.
         self.end = self._base = 0
         self._buffer: deque[BufferedRevision] = deque()
-        self._bytes, self._bytes_max = 0, buffer_bytes_max
+        self._bytes = 0
+        self._bytes_max = buffer_bytes_max
         #: Events from a revision that the member has already applied. They are retained until they have been checked
         #: against the member's store.
         self._sample: tuple[Event, ...] = ()
@@ -203,7 +208,8 @@ class Follower:
     def set_role(self, *, is_primary: bool, now: float) -> None:
         """Record the role of the member's cluster."""
         if is_primary != self.is_primary:
-            self.is_primary, self._last_contact_at = is_primary, now
+            self.is_primary = is_primary
+            self._last_contact_at = now
             self._obstacles.clear()
             self._marks.clear()
             self.reset()
@@ -218,7 +224,8 @@ class Follower:
         self.generation += 1
         self._buffer.clear()
         self.end = self._base = self._bytes = 0
-        self._sample, self.origin = (), None
+        self._sample = ()
+        self.origin = None
 
     def _trim(self) -> None:
         """Drop the revisions that the member has applied.
@@ -231,7 +238,8 @@ class Follower:
             self._buffer[0].revision <= applied or (self.is_full and self.status is None)
         ):
             dropped = self._buffer.popleft()
-            self._base, self._bytes = dropped.revision, self._bytes - dropped.memory
+            self._base = dropped.revision
+            self._bytes = self._bytes - dropped.memory
             if self._wants_sample:
                 self._sample = dropped.events
         while self._marks and self._marks[0][0] <= applied:
@@ -252,7 +260,9 @@ class Follower:
             self.end = self._base = self.status.revision
         elif not self.end:
             self.end = self._base = current
-        self.origin, self._wants_sample, self._sample = origin, True, ()
+        self.origin = origin
+        self._wants_sample = True
+        self._sample = ()
         self._watched_at = now
         return self.end
 
@@ -278,7 +288,8 @@ class Follower:
             self._buffer.append(
                 BufferedRevision(revision, events, leases, len(encode(events)), now)
             )
-            self.end, self._bytes = revision, self._bytes + self._buffer[-1].memory
+            self.end = revision
+            self._bytes = self._bytes + self._buffer[-1].memory
         self._mark(self.end, now)
         self._trim()
 
@@ -336,7 +347,8 @@ class Follower:
     def mark_sample_verified(self, sample: tuple[Event, ...]) -> None:
         """Record that the member's store matches `sample`."""
         if sample is self._sample:
-            self._sample, self._wants_sample = (), False
+            self._sample = ()
+            self._wants_sample = False
 
     def should_propose(self, now: float) -> bool:
         """Return whether this replicator should propose revisions.

@@ -244,7 +244,9 @@ def download_snapshot(
 
     # Log in again first. Changes to users may have invalidated the auth token, and streaming calls do not refresh it.
     source.login(_USERS_SECONDS)
-    writing, digest, tail = cipher_at(0), hashlib.sha256(), b""
+    writing = cipher_at(0)
+    digest = hashlib.sha256()
+    tail = b""
     for each in source.snapshot(seconds):
         data = tail + each.blob
         data, tail = data[:-DIGEST_BYTES], data[-DIGEST_BYTES:]

@@ -205,7 +205,8 @@ class EtcdEndpoints:
     """Connects to each of etcd's advertised URLs in the same way that a client would."""
 
     def __init__(self, config: Config, options: SourceOptions) -> None:
-        self._config, self._options = config, options
+        self._config = config
+        self._options = options
         self._sources: dict[WebAddress, SourceClient] = {}
         self._streams: dict[WebAddress, Stream[pb.WatchResponse]] = {}
         self._stack = ExitStack()

@@ -70,7 +70,9 @@ class Replicator:
     """Replicates changes from the source cluster on behalf of one member."""
 
     def __init__(self, config: Config, config_file: Path, options: SourceOptions) -> None:
-        self._config, self._config_file, self._options = config, config_file, options
+        self._config = config
+        self._config_file = config_file
+        self._options = options
         self._config_time = 0
         #: Guards `_core`, and signals changes to it.
         self._changed = threading.Condition()
@@ -125,7 +127,8 @@ class Replicator:
         with suppress(OSError, ConfigError):
             changed_at = self._config_file.stat().st_mtime_ns
             if changed_at != self._config_time:
-                self._config, self._config_time = load_config(self._config_file), changed_at
+                self._config = load_config(self._config_file)
+                self._config_time = changed_at
 
     def _pass_to(self) -> str:
         status = self._core.status
@@ -197,7 +200,9 @@ class Replicator:
         start: Revision,
         generation: int,
     ) -> None:
-        core, raft, pass_to = self._core, self._config.raft, self._pass_to()
+        core = self._core
+        raft = self._config.raft
+        pass_to = self._pass_to()
         joiner = RevisionAssembler(
             start, raft.peer_frame_bytes_max - raft.append_bytes_max - _ENVELOPE_BYTES
         )
@@ -352,7 +357,8 @@ class _GrantedTtls:
     def of(self, leases: Iterable[LeaseID]) -> Mapping[LeaseID, int]:
         """Return the TTLs for ``leases``, fetching any uncached ones from the source in a single batch."""
         if monotonic() - self._since > _TTL_SECONDS:
-            self._known, self._since = {}, monotonic()
+            self._known = {}
+            self._since = monotonic()
         if unknown := [each for each in leases if each not in self._known]:
             self._known |= mirror.granted_ttls(self._source, unknown)
         return self._known

@@ -86,7 +86,9 @@ class SourceError(Exception):
 
     def __init__(self, endpoint: str, code: Code, text: str) -> None:
         super().__init__(f"{endpoint}: {text}")
-        self.endpoint, self.code, self.text = endpoint, code, text
+        self.endpoint = endpoint
+        self.code = code
+        self.text = text
 
     @property
     def is_denial(self) -> bool:
@@ -113,7 +115,8 @@ class _Certificates:
         with suppress(OSError, InvalidArgument):
             stamps = [(each.st_ino, each.st_ctime_ns) for each in map(os.stat, paths)]
             if stamps != self._stamps:
-                self._context, self._stamps = tls_context(options), stamps
+                self._context = tls_context(options)
+                self._stamps = stamps
         return self._context
 
 
@@ -398,7 +401,10 @@ class Stream(Generic[R]):
     def __init__(
         self, source: SourceClient, connection: Connection, number: int, kind: type[R]
     ) -> None:
-        self._source, self._connection, self._number, self._kind = source, connection, number, kind
+        self._source = source
+        self._connection = connection
+        self._number = number
+        self._kind = kind
         #: Whether the source has finished sending responses.
         self.is_complete = False
 

@@ -78,11 +78,13 @@ class Cutover:
         the configuration file's modification time.
         """
         self._edited_at = edited_at
-        self._config, self._print_line = config, print_line
+        self._config = config
+        self._print_line = print_line
         self._stack = ExitStack()
         self._member = self._stack.enter_context(closing(MemberSocket(config)))
         self._status = confirmed_status(self._member)
-        self._etcd, self._direct_options = etcd, self._direct(options)
+        self._etcd = etcd
+        self._direct_options = self._direct(options)
         self._source = self._stack.enter_context(SourceClient(self._direct_options))
         self._etcd_endpoints = self._stack.enter_context(
             closing(readiness.EtcdEndpoints(config, options))

@@ -65,7 +65,8 @@ class ArchiverMonitor:
 
     def record_poll(self, every_seconds: float, now: float) -> None:
         """Record a status request from the archiver, which shows that it is running."""
-        self._every, self._last_contact_at = every_seconds, now
+        self._every = every_seconds
+        self._last_contact_at = now
 
     def condition(self, lag_seconds: float | None, now: float) -> ArchiveCondition | None:
         """Return the current health of the archive.
@@ -76,7 +77,9 @@ class ArchiverMonitor:
             return None
         if now - self._checked_at > _PAUSE_SECONDS:
             self._last_contact_at = now
-        self._checked_at, silent, every = now, now - self._last_contact_at, self._every
+        self._checked_at = now
+        silent = now - self._last_contact_at
+        every = self._every
         summary = self._summary() or ArchiveSummary()
         if (every is None or silent >= _SILENT_SECONDS) and summary.every_seconds is not None:
             every = summary.every_seconds
@@ -108,7 +111,9 @@ class ReplicatorMonitor:
         self._reported_at = float("-inf")
 
     def record_report(self, report: ReplicatorReport, now: float) -> None:
-        self._report, self._last_contact_at, self._reported_at = report, now, now
+        self._report = report
+        self._last_contact_at = now
+        self._reported_at = now
 
     def counterpart(self, told: Iterable[Counterpart | None], now: float) -> Counterpart | None:
         """Return the known state of the other cluster in a standby pair.

@@ -60,7 +60,8 @@ class ClusterArchive:
             # The first archiving period begins with the setup, even if no archiver ever starts.
             heard.append(ArchiveRecord(changes=1))
         memory = next_state(before, own, heard, wall_seconds, is_ended=self._is_ended)
-        self.record, self._is_ended = memory.cluster, False
+        self.record = memory.cluster
+        self._is_ended = False
         is_same_period = memory.cluster.changes == stored.cluster.changes
         is_progress = is_same_period and (own is None) == (stored.own_index is None)
         self.memory.update(memory, now, _PROGRESS_SECONDS if is_progress else 0.0)

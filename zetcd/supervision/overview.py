@@ -74,7 +74,8 @@ class NodeOverview:
         Return a pair. The first item is whether this member is requesting details from its peers. The second contains
         this member's own details, if any member has requested them.
         """
-        self._view, self._viewed_at = view, now
+        self._view = view
+        self._viewed_at = now
         self._events.record_view(view, int(time.time()))
         self._is_current = self._is_current and is_ready and not _is_behind(view)
         if now >= self._sampled_at + POINT_SECONDS:
@@ -131,13 +132,15 @@ class NodeOverview:
             totals=totals,
         )
         self._timeline.add(sample, int(time.time()))
-        self._sampled_at, self._is_current = now, True
+        self._sampled_at = now
+        self._is_current = True
 
     def _own_details(self, now: float) -> bytes:
         if now >= self._detailed_at + _DETAILS_SECONDS:
             recent = self._timeline.last_minute(self._count())
             details = _details_of(self._status(), recent, self._numbers.get(_CONNECTIONS, 0))
-            self._details, self._detailed_at = msgspec.json.encode(details), now
+            self._details = msgspec.json.encode(details)
+            self._detailed_at = now
         return self._details
 
 

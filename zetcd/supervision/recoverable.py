@@ -66,7 +66,9 @@ class RecoverableMonitor:
             )
         position = (raft and raft.last_index, apply and apply.applied, repair.part)
         if position != self._position:
-            self._position, self._due_at, self._result = position, now + _SETTLE_SECONDS, None
+            self._position = position
+            self._due_at = now + _SETTLE_SECONDS
+            self._result = None
         # If there is no raft state and no repair in progress, the member is still loading its log.
         if raft is not None or repair.part:
             self._advance(states, now)
@@ -79,7 +81,8 @@ class RecoverableMonitor:
         elif self._survey[1].done():
             (position, survey), self._survey = self._survey, None
             if position == self._position:
-                self._result, self._due_at = survey.result(), now + _REPEAT_SECONDS
+                self._result = survey.result()
+                self._due_at = now + _REPEAT_SECONDS
 
     def _run(self, states: ActorStates) -> Recoverable | None:
         config = self._config

@@ -81,7 +81,9 @@ class RepairFiles:
             return b""
 
     def _write(self, path: str, content: bytes) -> bool:
-        files, directory, draft = self._files, path.rpartition("/")[0], f"{path}.new"
+        files = self._files
+        directory = path.rpartition("/")[0]
+        draft = f"{path}.new"
         try:
             files.make_directory(directory)
             with suppress(FileNotFoundError):

@@ -59,7 +59,9 @@ _THIS_MACHINE: Final = SystemCalls()
 
 def observation_of(states: ActorStates, view: ClusterView | None) -> ObservedState:
     """Build a `ObservedState` object from the running actors' states and the raft actor's cluster view."""
-    apply, raft, snapshot = states.apply, states.raft or RaftActorState(), states.snapshot
+    apply = states.apply
+    raft = states.raft or RaftActorState()
+    snapshot = states.snapshot
     seen = ObservedState(
         None if apply is None else apply.applied,
         None if apply is None else apply.other_voters,

@@ -365,8 +365,10 @@ class RestartPolicy:
 
     def ready(self) -> Actions:
         """Return the actions that have become due since the last call."""
-        gone, self._exited = tuple(sorted(self._exited)), []
-        kill, self._kill = tuple(sorted(self._kill)), []
+        gone = tuple(sorted(self._exited))
+        self._exited = []
+        kill = tuple(sorted(self._kill))
+        self._kill = []
         if self._is_stopped:
             stop, self._stop = self._stop, None
             return Actions(gone, stop=stop)

@@ -67,14 +67,17 @@ class NodeTraffic:
         Return a pair. The first item is whether this member is requesting traffic statistics from its peers. The second
         contains this member's own statistics, if any peer has requested them.
         """
-        self._view, self._viewed_at = view, now
+        self._view = view
+        self._viewed_at = now
         own = self._own(now) if self._is_requested_by_peer(now) else None
         return now < self._requested_at + _COLLECTION_SECONDS, b"" if own is None else encode(own)
 
     def take(self, now: float) -> list[tuple[Address, TrafficQuery | TopResult]]:
         """Return the queries and responses that are due to be sent."""
         if now >= self._requested_at + _COLLECTION_SECONDS and not self._is_requested_by_peer(now):
-            self._started_at, self._round_at, self._reports = None, float("-inf"), {}
+            self._started_at = None
+            self._round_at = float("-inf")
+            self._reports = {}
             return []
         due: list[tuple[Address, TrafficQuery | TopResult]] = []
         if self._started_at is None:

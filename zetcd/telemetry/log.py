@@ -101,7 +101,9 @@ def configure_process(
     Raises:
         OSError: a log file cannot be opened.
     """
-    _context.node, _context.actor, _context.term = node, actor, 0
+    _context.node = node
+    _context.actor = actor
+    _context.term = 0
     _writer.open(outputs)
     structlog.configure(
         processors=(
@@ -196,7 +198,9 @@ class LineWriter:
     def close(self) -> None:
         """Stop writing, and close the queue or the log files."""
         # The file descriptors may soon be reused, so nothing may write to them again.
-        targets, self.outputs, self.queue = self._targets, (), None
+        targets = self._targets
+        self.outputs = ()
+        self.queue = None
         for each in targets:
             each.close()
 

@@ -87,7 +87,9 @@ def _received_signal(fields: EventDict) -> str:
 
 
 def _elected(fields: EventDict) -> str:
-    leader, former, term = fields.get("leader"), fields.get("former-leader"), fields.get("term")
+    leader = fields.get("leader")
+    former = fields.get("former-leader")
+    term = fields.get("term")
     was_led = former not in (None, "none")
     if leader == "none" and was_led:
         return f"raft.node: lost leader {former} at term {term}"

@@ -190,7 +190,8 @@ class BackgroundWork:
         began = self._clock.cpu_seconds()
         records_max = min(pace.size, self._records_max)
         step = self._applier.compact_step(records_max, 2 * self._removed_last + _REMOVED_MIN)
-        self._removed_last, pace.size = step.removed, max(1, step.records)
+        self._removed_last = step.removed
+        pace.size = max(1, step.records)
         self._record_slice("compaction", pace, began)
         self._metrics.removed_records += step.removed
         if step.is_finished:

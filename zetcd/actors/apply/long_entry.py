@@ -69,7 +69,8 @@ class LongEntry:
         """
         self.pauses += 1
         if self.pauses == 1:
-            self._started_at, self._next_log = now, now + _LOG_SECONDS
+            self._started_at = now
+            self._next_log = now + _LOG_SECONDS
         self.seconds = now - self._started_at
         if self.pauses == _LONG_PAUSES:
             self._mark_entry()
@@ -108,7 +109,10 @@ class LongEntry:
 
     def ended(self) -> None:
         """Record that the transaction has been committed and its results sent."""
-        self.entries, self.pauses, self.seconds, self._backlog = (), 0, 0.0, None
+        self.entries = ()
+        self.pauses = 0
+        self.seconds = 0.0
+        self._backlog = None
         if 0 < self._marked <= self._applier.state.consistent_index:
             self._marked = 0
             self._mark.clear()

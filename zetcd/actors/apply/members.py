@@ -122,7 +122,9 @@ class Members:
 
     def record_versions(self, running: RunningVersions) -> None:
         """Record which version each member is running, and propose updates if the published versions are stale."""
-        applier, before, self._running = self._applier, self.table(), running.versions
+        applier = self._applier
+        before = self.table()
+        self._running = running.versions
         if self.table() != before:
             self.send_table()
         for request in corrections(applier.members, applier.published_version, running.oldest):

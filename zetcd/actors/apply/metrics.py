@@ -78,7 +78,8 @@ class ApplyMetrics:
 
     def defragmentation_began(self, now: float) -> None:
         """Record the start of a defragmentation."""
-        self._defragment_started_at, self.is_defragmenting = now, True
+        self._defragment_started_at = now
+        self.is_defragmenting = True
 
     def defragmentation_ended(self, now: float, *, is_success: bool) -> None:
         """Record the end of a defragmentation, and its duration if it succeeded."""
@@ -99,7 +100,9 @@ class ApplyMetrics:
         self, applier: Applier, size: BackendSize, *, open_reads: int = 0
     ) -> tuple[MetricSample, ...]:
         """Return samples for the counters and for the store's current index and revision."""
-        state, keys, role = applier.state, applier.key_counts.total, applier.role.record
+        state = applier.state
+        keys = applier.key_counts.total
+        role = applier.role.record
         return (
             sample("etcd_server_proposals_applied_total", state.consistent_index),
             sample("etcd_server_slow_apply_total", self._slow),

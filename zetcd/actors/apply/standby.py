@@ -134,7 +134,8 @@ class StandbyTasks:
 
     def role_changed(self, now: float) -> None:
         """Handle a change to the role record. Call this before sending the results of any later entry."""
-        self.is_active, self.confirm_at = True, min(self.confirm_at, now + _CONFIRM_RETRY_SECONDS)
+        self.is_active = True
+        self.confirm_at = min(self.confirm_at, now + _CONFIRM_RETRY_SECONDS)
         self._leader_tasks.leader_changed(self._leader_tasks.info, now)
         for gateway in self._confirmed:
             self.send_role(gateway)
@@ -154,7 +155,8 @@ class StandbyTasks:
         A restarted gateway finds out about the cutover hold when it makes its first read index request.
         """
         if attempt > self._confirmed[gateway]:
-            self._confirmed[gateway], self.confirm_at = attempt, 0.0
+            self._confirmed[gateway] = attempt
+            self.confirm_at = 0.0
 
     def _confirm(self, now: float) -> None:
         record = self._applier.role.record

@@ -44,7 +44,8 @@ class StoreConversion:
         """Record the cluster's current version. Call this before copying the next slice."""
         wanted = wants_checksums(version, self._has_checksums)
         if wanted != self._wants_checksums:
-            self._wants_checksums, self._retry_seconds = wanted, _RETRY_SECONDS_MIN
+            self._wants_checksums = wanted
+            self._retry_seconds = _RETRY_SECONDS_MIN
             self._next_at = _NEVER if wanted == self._has_checksums else 0.0
             if self._is_copying:
                 self._store.cancel_defragmentation("the cluster's version has changed")
@@ -62,7 +63,8 @@ class StoreConversion:
             self._on_converted()
         else:
             self._log.info("converting the store", checksums=self._wants_checksums)
-            self._is_copying, self._store.next_has_checksums = True, self._wants_checksums
+            self._is_copying = True
+            self._store.next_has_checksums = self._wants_checksums
             begin_copy()
 
     def defragmentation_ended(self, failure: str, now: float) -> None:

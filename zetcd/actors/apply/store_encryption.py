@@ -156,7 +156,8 @@ class StoreEncryption:
                 noted = (key_id,)
                 keep_only_key(transaction, key_id, load_consistent_index(transaction))
         self._keys.use(key_id)
-        self._done_count, self._next_key = 0, b""
+        self._done_count = 0
+        self._next_key = b""
         self._tables = [] if noted == (key_id,) else list(ENCRYPTED_TABLES)
         self._next_at = self._clock() if self._tables else float("inf")
         self.needs_new_file = self._is_replacing = False
@@ -180,7 +181,8 @@ class StoreEncryption:
 
     def defragmentation_began(self) -> None:
         """Record that the store is being copied to a new file, which will not contain any old data."""
-        self.needs_new_file, self._is_replacing = False, True
+        self.needs_new_file = False
+        self._is_replacing = True
 
     def defragmentation_ended(self, failure: str) -> None:
         """Handle the end of a defragmentation. ``failure`` is the error text, or empty on success."""

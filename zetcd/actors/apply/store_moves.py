@@ -144,7 +144,8 @@ class StoreMoves:
     def _consider_return(self, now: float) -> None:
         """Start moving the store into memory once it has fitted for long enough and the disk responds."""
         if now >= self._next_measure:
-            self._used_bytes, self._next_measure = self._measure(), now + _MEASURE_SECONDS
+            self._used_bytes = self._measure()
+            self._next_measure = now + _MEASURE_SECONDS
             self.shortages = self._placement.shortages(self._rule.needed_bytes(self._used_bytes))
         is_due = self._rule.is_due(self._used_bytes, self.budget, now)
         probe = self._probe
@@ -193,8 +194,10 @@ class StoreMoves:
             self._rule.evicted()
         else:
             self._rule.end_wait()
-        self._counts_as_eviction, self._probe = False, None
-        self._next_measure, self.shortages = 0.0, ()
+        self._counts_as_eviction = False
+        self._probe = None
+        self._next_measure = 0.0
+        self.shortages = ()
         if was_in_memory and not self.is_in_memory:
             self._log.warning("moved the store to disk; disk latency now affects requests")
         elif self.is_in_memory and not was_in_memory:

@@ -64,7 +64,8 @@ class AsideCheck:
         rule, seconds = self._rule, now - self._observed_at
         if seconds < _INTERVAL_SECONDS:
             return
-        self._observed_at, before = now, rule.reason
+        self._observed_at = now
+        before = rule.reason
         status = core.status()
         self._check_syncs(status, now)
         progress = self._observe(core, status, now, has_store=has_store)

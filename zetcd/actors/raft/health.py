@@ -96,7 +96,8 @@ class HealthExchange:
     def set_lagging(self, *, is_lagging: bool) -> None:
         """Record whether this member is too far behind to serve clients, and notify peers promptly of a change."""
         if is_lagging != self._is_lagging:
-            self._is_lagging, self._next_report = is_lagging, 0.0
+            self._is_lagging = is_lagging
+            self._next_report = 0.0
 
     def max_peer_applied(self, core: RawNode, now: float) -> Index | None:
         """Return the highest applied index among the other voters that are serving clients, or None if unknown."""

@@ -34,7 +34,8 @@ class LivenessCheck:
         )
         #: Trackers for the time since the last message from each actor. Every message from the wal and apply actors
         #: must be recorded here.
-        self.wal, self.apply = self._liveness.wal, self._liveness.apply
+        self.wal = self._liveness.wal
+        self.apply = self._liveness.apply
         #: The pid of the wal actor, or 0 until it is known.
         self.wal_pid = 0
         self._apply_pid = 0

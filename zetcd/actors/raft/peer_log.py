@@ -50,7 +50,8 @@ class PeerLog:
                 log.info("peer became active")
             else:
                 log.warning("peer became inactive", peer_urls=known[each].peer_urls)
-        self._active, self._last_contact = active, {each: last_contact[each] for each in known}
+        self._active = active
+        self._last_contact = {each: last_contact[each] for each in known}
 
     def check_connections(
         self, members: Iterable[Member], is_connected: Callable[[NodeID], bool], now: float

@@ -142,7 +142,8 @@ class Peers:
 
     def core_started(self, core: RawNode) -> None:
         """Start sending greetings, which tell the other members which cluster history ``core`` belongs to."""
-        self._core, self._awaits_core = core, False
+        self._core = core
+        self._awaits_core = False
         self._next_link_check = 0.0
 
     def _greeting_for(self, peer: NodeID) -> Greeting | None:
@@ -268,7 +269,8 @@ class Peers:
         self._next_maintenance = now + _MAINTENANCE_INTERVAL_SECONDS
         several = [each.id for each in self.table.members() if len(each.peer_urls) > 1]
         in_use = {member: self._links.url_in_use(member) for member in several}
-        is_changed, self._in_use = in_use != self._in_use, in_use
+        is_changed = in_use != self._in_use
+        self._in_use = in_use
         for each in self.table.members():
             if each.id != self._node_id:
                 is_connected = self._links.is_connected(each.id)

@@ -209,7 +209,8 @@ class DivergenceCheck:
             return
         with backend.read() as transaction:
             state = load_state(transaction)
-            revision, self._compact_revision = state.current_revision, state.compact_revision
+            revision = state.current_revision
+            self._compact_revision = state.compact_revision
             members = tuple(load_members(transaction).values())
             digest = load_digest(transaction, state.consistent_index)
             alarms = load_alarms(transaction)

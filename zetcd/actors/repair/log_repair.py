@@ -83,7 +83,8 @@ class LogRepair:
     def _record_damage(self, segment: int, reason: str, now: float) -> None:
         """Record that a segment is damaged."""
         if self.damage is None:
-            self.damage, self._detected_at = LogDamage(reason), now
+            self.damage = LogDamage(reason)
+            self._detected_at = now
         self._segment = max(self._segment, segment)
 
     def read(self, read: LogRead, bytes_max: int, now: float) -> LogReadResp | None:
@@ -132,5 +133,7 @@ class LogRepair:
         if not self._releaser.has_archived(sealed) and now < self._detected_at + _ARCHIVE_SECONDS:
             return False
         storage.drop_through(self._segment)
-        self.damage, self.needed_index, self._verified_index = None, 0, 0
+        self.damage = None
+        self.needed_index = 0
+        self._verified_index = 0
         return True

@@ -70,7 +70,9 @@ class _Rounds:
     def restart(self, due_at: float) -> None:
         if self.slices is not None:
             self.slices.close()
-        self.slices, self.due_at, self.progress = None, due_at, 0.0
+        self.slices = None
+        self.due_at = due_at
+        self.progress = 0.0
 
 
 class Scrubber:
@@ -131,7 +133,9 @@ class Scrubber:
             read = {Part.STORE: self._tables, Part.CHECKPOINT: self._checkpoints}.get(
                 part, self._log
             )
-            rounds.slices, rounds.began, rounds.work_seconds = read(), began, 0.0
+            rounds.slices = read()
+            rounds.began = began
+            rounds.work_seconds = 0.0
             rounds.began_at = time.time()
         is_over = self._scrub_slices(rounds, rounds.slices, began)
         ended, worked = clock.now(), clock.cpu_seconds() - worked
@@ -170,7 +174,9 @@ class Scrubber:
     # --- rounds ----------------------------------------------------------------------------------
 
     def _tables(self) -> _Slices:
-        store, scrub, is_over = self._store, Scrub(), False
+        store = self._store
+        scrub = Scrub()
+        is_over = False
         assert store is not None
         while not is_over:
             with store.read() as transaction:

@@ -122,7 +122,8 @@ class UnusableLog(Actor):
 
     def handle(self, sender: Address, message: Message, now: float) -> None:
         if type(message) is CheckpointVerified and message.snapshot != self._checkpoint:
-            self._checkpoint, self._retry_at = message.snapshot, now
+            self._checkpoint = message.snapshot
+            self._retry_at = now
 
     def advance(self, now: float) -> None:
         if now < self._retry_at or not self.is_running:
@@ -133,7 +134,8 @@ class UnusableLog(Actor):
             self._retry_at = now + _RETRY_SECONDS + _PAUSE_FACTOR * (self.clock.now() - now)
         else:
             found.close()
-            self.exit_code, self.is_running = ExitCode.RESTORE, False
+            self.exit_code = ExitCode.RESTORE
+            self.is_running = False
 
     def state(self) -> WalActorState:
         return WalActorState(damage=self._damage)

@@ -148,7 +148,9 @@ class Checkpointer:
         """Record how much the log has grown since the newest checkpoint mark."""
         self._log_size = size
         if size.repair_index != self._repair_index:
-            self._repair_index, self._verified, self._unmarked = size.repair_index, None, None
+            self._repair_index = size.repair_index
+            self._verified = None
+            self._unmarked = None
             self._next_poll = 0.0
         floor, self._floor = self._floor, size.checkpoint_floor
         if size.marked_index != self._reported_mark or floor != self._floor:

@@ -293,7 +293,8 @@ class Backups:
                 size = yield from self._export(backup, source)
             except Compacted:
                 self._remove_file(backup)
-        file, backup.history = backup.file, None
+        file = backup.file
+        backup.history = None
         assert file is not None, "the export must have created the snapshot file"
         digest = hashlib.sha256()
         for offset in range(0, size, SLICE_BYTES):
@@ -393,7 +394,9 @@ class Backups:
         self._remove_file(backup)
 
     def _remove_file(self, backup: _Backup) -> None:
-        stored, backup.stored, backup.file = backup.stored, None, None
+        stored = backup.stored
+        backup.stored = None
+        backup.file = None
         if stored is not None:
             stored.close()
             self._memory.record_use(self._memory_bytes())

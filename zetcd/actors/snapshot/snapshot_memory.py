@@ -22,7 +22,8 @@ class SnapshotMemory:
 
     def set_store_bytes(self, store_bytes: int) -> None:
         """Record the size of the store, which needs memory even if it is on disk."""
-        self._store_bytes, self.next_measure = store_bytes, 0.0
+        self._store_bytes = store_bytes
+        self.next_measure = 0.0
 
     def record_use(self, used_bytes: int) -> None:
         if self._placement is not None:

@@ -85,7 +85,8 @@ class SpaceMonitor:
     def advance(self, backend: Backend | None, now: float) -> None:
         """Read the store's size periodically, and run the next slice of any measurement in progress."""
         if backend is None:
-            self._measure, self._measured_store = None, StoreSample(0, 0)
+            self._measure = None
+            self._measured_store = StoreSample(0, 0)
             return
         if now >= self._read_at:
             self._read_at = now + _READ_SECONDS
@@ -137,7 +138,8 @@ class SpaceMonitor:
         self._forecast = self._forecaster.forecast(now)
         if self._measure is None and self._is_measuring_due(reading, now, has_alarm=has_alarm):
             self._measure = StoreMeasure()
-            self._measured_store, self._measure_seconds = reading, 0.0
+            self._measured_store = reading
+            self._measure_seconds = 0.0
 
     def _is_measuring_due(self, reading: StoreSample, now: float, *, has_alarm: bool) -> bool:
         is_known = reading == self._measured_store and self._forecaster.live_bytes is not None
@@ -157,7 +159,8 @@ class SpaceMonitor:
         self._slice_at = self._clock.now() + _PAUSE_RATIO * seconds
         if is_done:
             self._forecaster.record_live_size(measure.live_bytes, measure.history_bytes, now)
-            self._measure, self._measured_at = None, now
+            self._measure = None
+            self._measured_at = now
 
 
 def _retention_of(config: Config) -> Retention:

@@ -30,7 +30,8 @@ class StoreMeasure:
 
     def step(self, transaction: ReadTransaction) -> bool:
         """Do about a millisecond of work, and return whether the measurement is complete."""
-        self._iteration.transaction, self._iteration.view = transaction, View(transaction)
+        self._iteration.transaction = transaction
+        self._iteration.view = View(transaction)
         if self._slices is None:
             request = SizesRequest(separator=b"/", start=self._start, larger_than=sys.maxsize)
             self._slices = measure_children(
@@ -41,5 +42,6 @@ class StoreMeasure:
             return False
         self.live_bytes += page.total.live_bytes + _CHANGE_BYTES * page.total.keys
         self.history_bytes += page.total.history_bytes + _CHANGE_BYTES * page.total.old_revisions
-        self._start, self._slices = page.next, None
+        self._start = page.next
+        self._slices = None
         return not page.next

@@ -232,7 +232,9 @@ class CloudStore:
         return False
 
     def put(self, name: str, parts: Iterable[bytes]) -> bool:
-        left, started, size = iter(parts), list[bytes](), 0
+        left = iter(parts)
+        started = list[bytes]()
+        size = 0
         for part in left:
             started.append(part)
             size += len(part)

@@ -521,7 +521,8 @@ class GrpcAdapter:
     def _close_session(self, reason: str) -> None:
         """Close the session, causing the client to reconnect to the same or a different endpoint."""
         if not self._is_closed:
-            self._is_closed, self._goaway_reason = True, reason
+            self._is_closed = True
+            self._goaway_reason = reason
             goaway = GoAway(reason, first_unread_id=self._first_unread_id)
             self._frames.append(pack_frame(FrameType.GOAWAY, 0, pack_body(goaway)))
 

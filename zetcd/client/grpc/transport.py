@@ -71,7 +71,8 @@ class GrpcTransport:
         address = parse_web_address(endpoint)
         tls = self._tls if address.scheme == "https" else None
         self._relay = Relay(address, tls, options.connect_timeout, options.tls.server_name)
-        self._wakeup, self._is_woken = socket.socketpair(), False
+        self._wakeup = socket.socketpair()
+        self._is_woken = False
         self._connection = Connection(
             authority=address.authority,
             scheme=address.scheme,
@@ -83,7 +84,9 @@ class GrpcTransport:
             password=options.password,
             stale_token=self._unanswered_tokens.get(endpoint, ""),
         )
-        self.number, self._endpoint, self._fault = number, endpoint, ""
+        self.number = number
+        self._endpoint = endpoint
+        self._fault = ""
 
     @property
     def sockets(self) -> tuple[socket.socket, ...]:

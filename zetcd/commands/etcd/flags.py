@@ -127,8 +127,13 @@ class _Table:
         )
 
 
-_STRING, _BOOL, _INT, _UINT = FlagType.STRING, FlagType.BOOL, FlagType.INT, FlagType.UINT
-_DURATION, _URLS, _STRINGS = FlagType.DURATION, FlagType.URLS, FlagType.STRINGS
+_STRING = FlagType.STRING
+_BOOL = FlagType.BOOL
+_INT = FlagType.INT
+_UINT = FlagType.UINT
+_DURATION = FlagType.DURATION
+_URLS = FlagType.URLS
+_STRINGS = FlagType.STRINGS
 
 _NO_DISCOVERY: Final = (
     "zetcd does not support discovery, so the members would be unable to find each other"

@@ -110,7 +110,8 @@ class _LossWarning:
     """Warns once if the lock is lost. It watches the key, because the next renewal may be a third of the TTL away."""
 
     def __init__(self, cli: Cli, session: LeaseSession, held: Lock) -> None:
-        self._session, self._key = session, held.key
+        self._session = session
+        self._key = held.key
         self._has_warned = False
         self._watch: Watch | None = None
         with suppress(ZetcdError):

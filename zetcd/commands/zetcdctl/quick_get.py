@@ -37,7 +37,11 @@ _LONG, _COMMAND = 2, 4
 _READY: Final = b"\x05READY\x0bSocket-Type\0\0\0\x06DEALER"
 #: The native frame header: magic, major version, type, flags, request id and deadline.
 _HEADER: Final = struct.Struct(">BBBBQI")
-_HELLO, _WELCOME, _REQ, _RES, _GOAWAY = 1, 2, 3, 4, 12
+_HELLO = 1
+_WELCOME = 2
+_REQ = 3
+_RES = 4
+_GOAWAY = 12
 #: The MessagePack-encoded prefix of a ClientHello, which precedes the ``client`` field.
 _CLIENT_HELLO: Final = b"\x94\x78\x91\x00\x90"
 #: The MessagePack-encoded prefix of a RangeRequest, which precedes the key.

@@ -79,7 +79,9 @@ def normalize_arguments(root: click.Group, arguments: list[str]) -> list[str]:
         click.UsageError: an abbreviation is ambiguous, or a boolean flag has an invalid value.
     """
     takes_value = {name: not each.is_flag for each in _options(root) for name in each.opts}
-    rest, words, flags = list(arguments), list[str](), list[str]()
+    rest = list(arguments)
+    words = list[str]()
+    flags = list[str]()
     command: click.Command = root
     while rest and isinstance(command, click.Group) and rest[0] != "--":
         word = rest.pop(0)

@@ -143,7 +143,8 @@ class EncryptionKeys:
     def use(self, key_id: int) -> None:
         """Use the given key for all subsequent encryption."""
         if key_id != self.current:
-            self.current, self._messages_left = key_id, 0
+            self.current = key_id
+            self._messages_left = 0
 
     def missing(self, ids: Iterable[int]) -> MissingEncryptionKey | None:
         """Return an error listing the keys in ``ids`` that are missing, or None if all are available."""

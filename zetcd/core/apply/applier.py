@@ -272,15 +272,20 @@ class Applier:
                 capabilities=self._capabilities,
                 now=now,
             )
-            self.transaction, self._execution, self._pause = transaction, execution, pause
+            self.transaction = transaction
+            self._execution = execution
+            self._pause = pause
             version = self.version.current
             for position, entry in enumerate(fresh):
-                self.executing, self.revision_before = entry.index, self.state.current_revision
+                self.executing = entry.index
+                self.revision_before = self.state.current_revision
                 self._apply_and_digest(transaction, execution, entry, output, slicer)
                 if pause is not None and (slicer.pauses or self.version.current is not version):
                     fresh = fresh[: position + 1]
                     break
-            self.transaction, self._execution, self._pause = None, None, None
+            self.transaction = None
+            self._execution = None
+            self._pause = None
             output.counts.deletes = writer.deletes
             self._save(transaction, fresh[-1])
         output.counts.entries = len(fresh)
@@ -363,7 +368,8 @@ class Applier:
         if revision != self._removing_revision:
             # Restart from sub-revision 0. Earlier steps that were cut short by `hold_history` may have left tombstones
             # in the last revision they processed.
-            self._removing_revision, self.state.compact_next_sub = revision, 0
+            self._removing_revision = revision
+            self.state.compact_next_sub = 0
         with self._backend.write() as transaction:
             self._check_continuity(transaction)
             step = compact_step(

@@ -156,7 +156,8 @@ class LeaseQueries:
         unsettled, self._deferred = self._deferred, []
         for item in unsettled:
             self._send_deferred(item, leader, now)
-        responses, self._responses = tuple(self._responses), []
+        responses = tuple(self._responses)
+        self._responses = []
         return LeaseQueriesReady(responses, tuple(checkpoints.values()))
 
     def _process(

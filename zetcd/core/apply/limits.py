@@ -74,7 +74,8 @@ class Limits:
                     use = UsageCounter(
                         holder, spans, resume_key=limit.prefix, skips_compacted=is_extended
                     )
-                use.keys_max, use.bytes_max = limit.keys, limit.stored_bytes
+                use.keys_max = limit.keys
+                use.bytes_max = limit.stored_bytes
                 uses.append(use)
         self.usage = UsageTracker(uses) if uses else None
 

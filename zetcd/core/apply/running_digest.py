@@ -133,7 +133,8 @@ class RunningDigest:
         self.is_running = True
         self.effects.total = self._value = self._position = 0
         self._begin_index = self._index + 1
-        self._begin_revision, self._resume_key = state.current_revision, b""
+        self._begin_revision = state.current_revision
+        self._resume_key = b""
         self.step(transaction, slicer)
 
     def end(self, transaction: WriteTransaction) -> None:
@@ -153,7 +154,8 @@ class RunningDigest:
             if following is not None:
                 self._resume_key = following
                 return
-            self._position, self._resume_key = self._position + 1, b""
+            self._position = self._position + 1
+            self._resume_key = b""
 
     def _hash_rows(self, transaction: WriteTransaction, table: Table) -> bytes | None:
         """Add rows from a table to the digest.

@@ -63,7 +63,8 @@ class StoredRole:
 
     def save(self, transaction: WriteTransaction, record: StandbyRecord) -> None:
         """Save a new role record."""
-        self.record, self.is_restricted = record, _is_restricted(record)
+        self.record = record
+        self.is_restricted = _is_restricted(record)
         save_record(transaction, record)
 
     def refusal(self) -> ZetcdError:
@@ -122,7 +123,8 @@ def replay_leases(
         if lease is None and each.id:
             tables.save_lease(transaction, lessor.grant(each.id, ttl, now))
         elif lease is not None and lease.granted_ttl != ttl:
-            lease.granted_ttl, lease.remaining_ttl = ttl, 0
+            lease.granted_ttl = ttl
+            lease.remaining_ttl = 0
             tables.save_lease(transaction, lease)
 
 
@@ -173,7 +175,9 @@ def _describe_conflict(
     event: Event, revision: Revision, stored: tuple[int, int], lessor: Lessor
 ) -> str:
     """Describe how an event conflicts with the key's ``stored`` state, or return "" if it does not."""
-    kv, created, version = event.kv, stored[0], stored[1]
+    kv = event.kv
+    created = stored[0]
+    version = stored[1]
     if not kv.key or kv.mod_revision != revision:
         return f"the event belongs to revision {kv.mod_revision}" if kv.key else "the key is empty"
     if event.type is EventType.DELETE:
@@ -203,7 +207,9 @@ def are_users_newer(given: ReplayedUsers, record: StandbyRecord) -> bool:
 def stored_users(transaction: ReadTransaction) -> ReplayedUsers:
     """Return the users, roles and limits in the format that `replay_users` expects."""
     stored = AuthTables(transaction)
-    state, users, roles = stored.state(), tuple(stored.users()), tuple(stored.roles())
+    state = stored.state()
+    users = tuple(stored.users())
+    roles = tuple(stored.roles())
     return ReplayedUsers(state.revision, state.is_enabled, users, roles, tuple(stored.limits()))
 
 
@@ -254,7 +260,8 @@ def keys_page(view: View, query: KeysQuery, work_max: int = SLICE_KEYS) -> KeysP
     """
     reading = ReadContext()
     try:
-        reading.view, reading.revision = view, view.resolve_revision(query.revision)
+        reading.view = view
+        reading.revision = view.resolve_revision(query.revision)
     except ZetcdError as error:
         return KeysPage(refusal=error.text)
     scan = KeyScan(reading, query.key or b"\0", b"\0")

@@ -113,7 +113,9 @@ class StandbyExecution:
         self, request: SwitchRequest, index: Index, term: Term, *, is_internal: bool
     ) -> SwitchResponse:
         """Update the role record according to the rules in `zetcd.core.standby`."""
-        before, state, members = self._role.record, self._writer.state, sorted(self._members)
+        before = self._role.record
+        state = self._writer.state
+        members = sorted(self._members)
         if self._version.record_entry(LOG_VERSION_STANDBY, index, term):
             self._output.has_new_members = True
         record, refusal = before, self._refusal(request, is_internal=is_internal)

@@ -106,7 +106,9 @@ def is_broken(contents: Contents) -> bool:
 
 def contiguous_from(contents: Contents) -> Index:
     """Return the index after which the archive has no gaps, up to and including its newest segment."""
-    links, start, reached = SegmentLinks(contents.segments), 0, 0
+    links = SegmentLinks(contents.segments)
+    start = 0
+    reached = 0
     for segment in contents.segments:
         if segment.last > reached:
             start = max(reached, segment.first - 1)

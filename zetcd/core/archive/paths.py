@@ -60,7 +60,9 @@ class SegmentLinks:
         return end
 
     def _follower(self, before: SegmentName) -> SegmentName | None:
-        firsts, first, found = self._firsts, before.last + 1, None
+        firsts = self._firsts
+        first = before.last + 1
+        found = None
         for each in self._segments[bisect_left(firsts, first) : bisect_right(firsts, first)]:
             if each.before == before.after and (found is None or found.last < each.last):
                 found = each

@@ -73,7 +73,8 @@ class PendingTimestamps:
             self._leaderless_ms = self._wall_ms
             self._confirmed_ms = self._confirmed_ms or before_ms
         elif self._has_caught_up(is_idle=is_idle):
-            self._leaderless_ms, self._confirmed_ms = None, self._wall_ms
+            self._leaderless_ms = None
+            self._confirmed_ms = self._wall_ms
 
     def _has_caught_up(self, *, is_idle: bool) -> bool:
         if self._leaderless_ms is None:

@@ -33,7 +33,8 @@ _MALFORMED: Final = (ValueError, RecursionError, msgspec.MsgspecError)
 def claims_for(user: str, auth_revision: int, options: JwtOptions, now: int) -> bytes:
     """Return the claims for a new token. ``now`` is a Unix time in seconds."""
     claims = _Claims(user, auth_revision, now + int(options.ttl_seconds))
-    claims.aud, claims.iss = options.audience or None, options.issuer or None
+    claims.aud = options.audience or None
+    claims.iss = options.issuer or None
     return msgspec.json.encode(claims)
 
 

@@ -238,7 +238,8 @@ class Receiver:
         )
         self._is_connecting = self._is_restarting = False
         self._received.clear()
-        self._complete, self._error = b"", ""
+        self._complete = b""
+        self._error = ""
         return ready
 
     def _connect(self, now: float) -> None:

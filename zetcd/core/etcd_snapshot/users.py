@@ -24,10 +24,15 @@ from zetcd.messages.standby import ReplayedUsers
 _ON: Final = b"\x01"
 _REVISION_BYTES: Final = 8
 #: Protobuf field numbers for User, UserAddOptions, Role and Permission.
-_NAME, _PASSWORD, _ROLES, _OPTIONS = 1, 2, 3, 4
+_NAME = 1
+_PASSWORD = 2
+_ROLES = 3
+_OPTIONS = 4
 _NO_PASSWORD: Final = 1
 _PERMISSIONS: Final = 2
-_TYPE, _KEY, _RANGE_END = 1, 2, 3
+_TYPE = 1
+_KEY = 2
+_RANGE_END = 3
 
 Pairs = Iterator[tuple[bytes, bytes]]
 _decode_limit: Final = decoder_of(Limit).decode

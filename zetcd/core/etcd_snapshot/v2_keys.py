@@ -15,7 +15,12 @@ from zetcd.common.varint import read_fields
 #: The directory of the v2 store that has the clients' keys. The others have etcd's members and users.
 _KEYS: Final = "/1"
 #: Field numbers of an etcdserverpb.Request.
-_METHOD, _PATH, _DIRECTORY, _PREVIOUS_VALUE, _PREVIOUS_INDEX, _RECURSIVE = 2, 3, 5, 6, 7, 12
+_METHOD = 2
+_PATH = 3
+_DIRECTORY = 5
+_PREVIOUS_VALUE = 6
+_PREVIOUS_INDEX = 7
+_RECURSIVE = 12
 
 
 def snapshot_paths(content: bytes) -> list[str]:

@@ -265,7 +265,8 @@ class Lessor:
             return None
         before = lease.ttl_after_promotion
         lease.remaining_ttl = max(0, min(remaining_ttl, lease.granted_ttl))
-        lease.is_checkpointing, lease.checkpointing_ttl = False, 0
+        lease.is_checkpointing = False
+        lease.checkpointing_ttl = 0
         if self._is_running(lease) and lease.expiry is not None and not lease.is_expiring:
             seconds = lease.ttl_after_promotion
             if seconds > before and self._started + seconds > lease.expiry:
@@ -288,7 +289,8 @@ class Lessor:
         self.is_primary = True
         if is_provisional:
             self._provisional = self._promotion
-        self._promoted, self._started = now, now + extend_seconds
+        self._promoted = now
+        self._started = now + extend_seconds
         self._unstarted = list(reversed(self.leases))
         self.start_more()
 
@@ -408,7 +410,9 @@ class Lessor:
             # A renewal during a provisional promotion may have promised more than the lease's checkpoint gives.
             promised = lease.expiry if lease.promotion == self._provisional else None
             lease.promotion = self._promotion
-            lease.is_expiring, lease.is_checkpointing, lease.checkpointing_ttl = False, False, 0
+            lease.is_expiring = False
+            lease.is_checkpointing = False
+            lease.checkpointing_ttl = 0
             seconds = self._expiring_in_second.take(lease.ttl_after_promotion)
             self._set_expiry(lease, self._started - self._promoted + seconds, self._promoted)
             if promised is not None and promised > self._started + seconds:

@@ -138,7 +138,8 @@ class AddressBook:
             if host is None:
                 continue
             if is_connected:
-                host.disconnected_since, host.timeout = None, _CONNECT_TIMEOUT_SECONDS
+                host.disconnected_since = None
+                host.timeout = _CONNECT_TIMEOUT_SECONDS
             elif host.disconnected_since is None:
                 host.disconnected_since = now
                 host.lookup_at = min(host.lookup_at, host.requested_at + _LOOKUP_SECONDS)

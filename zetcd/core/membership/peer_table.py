@@ -60,7 +60,8 @@ class _Search:
         self.misses = 0 if is_connected else self.misses + 1
         if self.misses >= self.miss_limit:
             self.candidates.append(self.candidates.pop(0))
-            self.misses, self.miss_limit = 0, min(2 * self.miss_limit, _MISS_LIMIT_MAX)
+            self.misses = 0
+            self.miss_limit = min(2 * self.miss_limit, _MISS_LIMIT_MAX)
 
 
 class PeerTable:
@@ -83,7 +84,8 @@ class PeerTable:
     def update(self, table: MemberTable) -> None:
         """Store a new member table, and discard the introduction of any member whose URLs have changed."""
         before = {each.id: each.peer_urls for each in self._table.members}
-        self._table, self._members = table, None
+        self._table = table
+        self._members = None
         for member in table.members:
             if member.peer_urls != before.get(member.id):
                 self._introduced.pop(member.id, None)
@@ -95,7 +97,8 @@ class PeerTable:
         sender = introduction.sender
         if not introduction.peer_urls or self.removed(sender) is not None:
             return False
-        before, self._members = self.urls_of(sender), None
+        before = self.urls_of(sender)
+        self._members = None
         search = self._introduced.get(sender)
         if search is not None and search.introduction == introduction:
             search.observe(is_connected=is_connected and not self._has_url_conflict(before, sender))

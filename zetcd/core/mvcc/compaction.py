@@ -124,10 +124,12 @@ def compact_step(
     if is_finished:
         state.compact_finished_revision = revision
         # The next compaction starts with the tombstones that were kept at this revision.
-        state.compact_next_main, state.compact_next_sub = revision, 0
+        state.compact_next_main = revision
+        state.compact_next_sub = 0
     else:
         main, sub = unpack_key(slice_.items[records - 1][0])
-        state.compact_next_main, state.compact_next_sub = main, sub + 1
+        state.compact_next_main = main
+        state.compact_next_sub = sub + 1
     return CompactionStep(is_finished, removed, records)
 
 

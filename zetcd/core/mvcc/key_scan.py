@@ -155,7 +155,9 @@ class KeyScan:
 
     def _next_items(self, wanted: int) -> list[IndexHit]:
         """Return the next batch of index keys, each with its newest entry."""
-        view, start, stop = self._reading.view, self._start, self._stop
+        view = self._reading.view
+        start = self._start
+        stop = self._stop
         if self._is_descending:
             items = view.index.last_items(start, stop, wanted)
             if len(items) == wanted:
@@ -175,7 +177,8 @@ class KeyScan:
             self._is_index_done = True
         else:
             # Truncate the block's start key, because `next_index_key` must not point into a group of long keys.
-            self._start, self._stop = max(self._start, left[0][:PLAIN_BYTES_MAX]), left[1]
+            self._start = max(self._start, left[0][:PLAIN_BYTES_MAX])
+            self._stop = left[1]
 
     def _advance_past(self, place: bytes) -> None:
         """Move the scan past an index key."""

@@ -226,8 +226,11 @@ class RangeCursor:
         revision = view.resolve_revision(self.revision or self._request.revision)
         if self._is_pinned:
             self.revision = revision = revision or view.state.current_revision
-        reading.view, reading.revision, reading.work = view, revision, 0
-        self.encoded_kvs, self.encoded_bytes = [], 0
+        reading.view = view
+        reading.revision = revision
+        reading.work = 0
+        self.encoded_kvs = []
+        self.encoded_bytes = 0
         if self._is_counting:
             return self._count_remaining((), COUNT_STEP_KEYS_MAX)
         limit = self._request.limit
@@ -298,7 +301,8 @@ class RangeCursor:
             else:
                 pairs = encoded.read_keys(reading.view, found, caches=caches)
             size = sum([len(key) for key, _ in found[: len(pairs)]])
-        self.encoded_kvs, self.encoded_bytes = pairs, size
+        self.encoded_kvs = pairs
+        self.encoded_bytes = size
         self._encoded_total += size
         reading.work += size // BYTES_PER_WORK
 
@@ -327,7 +331,9 @@ class RangeCursor:
 
     def _count_remaining(self, kvs: tuple[KeyValue, ...], keys_max: int) -> RangeChunk:
         """Count the remaining keys, visiting at most ``keys_max`` of them, and return a chunk with ``kvs``."""
-        request, scan, counts = self._request, self._current_scan(), self._counts
+        request = self._request
+        scan = self._current_scan()
+        counts = self._counts
         count = None
         if counts is not None and not scan.is_done:
             count = counts.remaining(self.revision, request.key, request.range_end)

@@ -64,7 +64,9 @@ class KeyList:
     def add(self, kvs: tuple[KeyValue, ...]) -> bool:
         """Append key-value pairs. If the size limit is exceeded, discard the entire list and return False."""
         if not self._capacity.reserve(response_bytes(kvs)):
-            self._kvs, self._encoded, self._count = [], bytearray(_ARRAY_HEADER.size), 0
+            self._kvs = []
+            self._encoded = bytearray(_ARRAY_HEADER.size)
+            self._count = 0
             return False
         self._kvs += kvs
         if len(self._kvs) > _DECODED_KEYS_MAX:

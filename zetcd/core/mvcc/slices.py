@@ -68,7 +68,8 @@ def live_slices(
             yield [(key, entry)]
         return
     reading = ReadContext()
-    reading.view, reading.revision = view, revision
+    reading.view = view
+    reading.revision = revision
     scan, keys_max = KeyScan(reading, key, range_end), _FIRST_KEYS
     while not scan.is_done:
         reading.work = 0

@@ -126,7 +126,8 @@ class Sorter:
     def _pack_run(self) -> None:
         records = sorted(self._unpacked)
         self._reading.work += len(records) // 4 + self._unpacked_bytes // BYTES_PER_WORK
-        self._unpacked, self._unpacked_bytes = [], 0
+        self._unpacked = []
+        self._unpacked_bytes = 0
         step = max(1, _PAGE_BYTES // max(map(len, records)))
         starts = range(0, len(records), step)
         run = [(records[at], _pack(records[at + 1 : at + step])) for at in starts]
@@ -169,8 +170,10 @@ class Sorter:
         return records
 
     def _end_pass(self, *, is_last: bool) -> None:
-        self._unpacked, self._unpacked_bytes = [], 0
-        self._runs, self._runs_bytes = [], 0
+        self._unpacked = []
+        self._unpacked_bytes = 0
+        self._runs = []
+        self._runs_bytes = 0
         self._floor, self._ceiling = self._ceiling, None
         self.is_done = is_last
         if is_last:

@@ -94,7 +94,9 @@ class HistoryTracker:
 
         A history that was bootstrapped by version 0.2.0 is identified by its founders' log ids.
         """
-        state, log_identity, node_id = start.history, start.log_identity, options.node_id
+        state = start.history
+        log_identity = start.log_identity
+        node_id = options.node_id
         if log_identity.founders and not state.history.logs:
             logs = _bootstrap_logs(node_id, log_identity)
             state = replace(state, history=replace(state.history, logs=logs))
@@ -377,7 +379,8 @@ def record_foreign(r: Raft, theirs: Greeting) -> None:
     known, sender = r.histories, theirs.sender
     known.accepted.pop(sender, None)
     foreign = known.foreign.get(sender) or ForeignMember(theirs, known.now)
-    foreign.greeting, foreign.last_tick = theirs, known.now
+    foreign.greeting = theirs
+    foreign.last_tick = known.now
     _remember(known.foreign, sender, foreign)
     own, other = known.state.history, theirs.history
     if is_empty(r):

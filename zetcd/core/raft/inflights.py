@@ -86,7 +86,9 @@ class Inflights:
 
     def record_received(self, index: Index) -> None:
         """Record that the peer has received the entries up to ``index``, although they may not be durable yet."""
-        window, last_index, bytes_count = self._window, 0, 0
+        window = self._window
+        last_index = 0
+        bytes_count = 0
         while window and window[0][0] <= index:
             last_index, count = window.popleft()
             bytes_count += count

@@ -240,7 +240,8 @@ def _become_outdated(r: Raft) -> None:
 
 def _recover(r: Raft) -> None:
     logs = r.old_logs
-    logs.original_identity, logs.counts_since = r.log_identity, 0
+    logs.original_identity = r.log_identity
+    logs.counts_since = 0
     r.log_identity = r.persistence.submitted_identity = LogIdentity(
         r.log_identity.id or r.node_id, is_recovering=True
     )

@@ -80,7 +80,8 @@ def record_response(r: Raft, progress: Progress, priority: int) -> None:
             progress.caught_up_at = now
         elif progress.target_index:
             progress.caught_up_at = progress.target_at
-        progress.target_index, progress.target_at = r.log.last_index, now
+        progress.target_index = r.log.last_index
+        progress.target_at = now
 
 
 def of_peer(r: Raft, progress: Progress) -> int:

@@ -136,7 +136,9 @@ class Raft:
     ) -> None:
         """Create the member's state. Every member starts as a follower."""
         self.node_id: NodeID = options.node_id
-        self.options, self.rng, self.trace = options, rng, trace
+        self.options = options
+        self.rng = rng
+        self.trace = trace
         # --- Raft state (Figure 2) ---------
         #: The latest term seen. A response that depends on the term is sent only after the term is persisted.
         self.term: Term = start.hard_state.term
@@ -209,7 +211,8 @@ class Raft:
         if start.applied_index < self.log.snapshot_index:
             snapshot = start.snapshot
             refill.load_or_request(self, snapshot, start.missing_index)
-            self.conf, self.conf_index = snapshot.conf_state, snapshot.index
+            self.conf = snapshot.conf_state
+            self.conf_index = snapshot.index
 
     # --- views ----------------------------------------------------------------------------------
 

@@ -251,7 +251,9 @@ def maybe_finish_round(r: Raft) -> None:
     reads = r.read_only
     if not reads.round_id or not quorum.has_majority(r.conf.voters, reads.acknowledged):
         return
-    requests, reads.requests, reads.round_id = reads.requests, [], 0
+    requests = reads.requests
+    reads.requests = []
+    reads.round_id = 0
     reads.fastest_voters = reads.acknowledged
     for origin, context in requests:
         if origin == r.node_id:
@@ -300,12 +302,15 @@ def tick(r: Raft) -> None:
         for peer in reads.skipped_voters:
             if peer in r.progress:
                 heartbeat.send_heartbeat(r, peer)
-    reads.skipped_voters, reads.fastest_voters = [], set()
+    reads.skipped_voters = []
+    reads.fastest_voters = set()
     while reads.forwarded and reads.forwarded[0].deadline <= reads.now:
         for context in reads.forwarded.popleft().contexts:
             _refuse(r, context, RefusalReason.READ_TIMEOUT)
     if reads.round_id and reads.deadline <= reads.now:
-        requests, reads.requests, reads.round_id = reads.requests, [], 0
+        requests = reads.requests
+        reads.requests = []
+        reads.round_id = 0
         _refuse_requests(r, requests, RefusalReason.READ_TIMEOUT)
     if reads.waiting and reads.waiting_since + r.options.election_ticks <= reads.now:
         requests, reads.waiting = reads.waiting, []

@@ -36,7 +36,8 @@ def start(r: Raft) -> None:
     own = r.fitness
     if not own.probe_index:
         proposal.append_entries(r, ((EntryType.NORMAL, b""),))
-        own.probe_index, own.probed_at = r.log.last_index, own.now
+        own.probe_index = r.log.last_index
+        own.probed_at = own.now
 
 
 def is_sync_pending(r: Raft, probe_index: Index) -> bool:

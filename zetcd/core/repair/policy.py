@@ -263,7 +263,8 @@ class RepairPolicy:
         if (lost := self._lost_log()) is not None and self._can_be_readmitted():
             for each in self._open(Part.LOG):
                 each.found = DamageReport(DamageFound(Part.LOG, lost.reason))
-                each.is_pending, each.keeps_log = True, False
+                each.is_pending = True
+                each.keeps_log = False
         return self._finish(seen)
 
     def _finish(self, seen: ObservedState) -> tuple[Repair, ...]:

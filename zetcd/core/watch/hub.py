@@ -297,7 +297,9 @@ class Hub:
             self.make_unsynced(watcher)
             return
         watcher.state = WatcherState.VICTIM
-        watcher.pending, watcher.pending_bytes, watcher.pending_since = chunks, size, now
+        watcher.pending = chunks
+        watcher.pending_bytes = size
+        watcher.pending_since = now
         watcher.stream.victims[watcher] = None
         # Called for its side effect. If the stream has credit but the gateway is full, the call adds the stream to the
         # gateway's wait list.
@@ -309,7 +311,8 @@ class Hub:
         """Remove a watcher from the victim group and discard its pending chunks."""
         del watcher.stream.victims[watcher]
         self.victim_bytes -= watcher.pending_bytes
-        watcher.pending, watcher.pending_bytes = (), 0
+        watcher.pending = ()
+        watcher.pending_bytes = 0
 
     def remove(self, watcher: Watcher) -> None:
         """Remove a watcher from its group and its stream, after sending the events that it has collected."""
@@ -362,10 +365,8 @@ class Hub:
             if sent < len(chunks):
                 sent_bytes = sum(chunk.size for chunk in chunks[:sent])
                 self.victim_bytes -= sent_bytes
-                watcher.pending, watcher.pending_bytes = (
-                    chunks[sent:],
-                    watcher.pending_bytes - sent_bytes,
-                )
+                watcher.pending = chunks[sent:]
+                watcher.pending_bytes = watcher.pending_bytes - sent_bytes
                 if sent:
                     watcher.pending_revision = chunks[sent - 1].revision + 1
                 return

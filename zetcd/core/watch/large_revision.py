@@ -114,12 +114,14 @@ class LargeRevisions:
     def end(self, hub: Hub, transfer: Transfer) -> None:
         """Remove a transfer, whether or not it is complete, so that its stream can send other responses again."""
         stream = transfer.watcher.stream
-        stream.transfer, stream.is_mid_revision = None, False
+        stream.transfer = None
+        stream.is_mid_revision = False
         hub.woken[stream] = None
         del self.transfers[transfer]
         self._collecting.pop(transfer, None)
         if not self.transfers:
-            self._shared, self._shared_bytes = {}, 0
+            self._shared = {}
+            self._shared_bytes = 0
 
     def can_advance(self) -> bool:
         """Return whether any transfer can make progress."""
@@ -188,7 +190,8 @@ class LargeRevisions:
             outline.parts.append((first, min(keys), max(keys)))
             outline.following = following
         if self._shared_bytes > _SHARED_BYTES_MAX:
-            self._shared, self._shared_bytes = {}, 0
+            self._shared = {}
+            self._shared_bytes = 0
         prepared = self._shared[revision, number] = [PreparedEvent(it, revision) for it in events]
         self._shared_bytes += sum([event_bytes(event) + _OBJECT_BYTES for event in events])
         return prepared
@@ -222,9 +225,11 @@ class LargeRevisions:
             transfer.events.append(body)
             transfer.size += len(body)
         else:
-            transfer.part, transfer.offset = transfer.part + 1, 0
+            transfer.part = transfer.part + 1
+            transfer.offset = 0
         if self._shared_bytes > 2 * _SHARED_BYTES_MAX:
-            self._shared, self._shared_bytes = {}, 0
+            self._shared = {}
+            self._shared_bytes = 0
         return total
 
     def _overflow(self, hub: Hub, transfer: Transfer) -> None:
@@ -251,6 +256,7 @@ class LargeRevisions:
 def _send(hub: Hub, transfer: Transfer, *, is_last: bool) -> None:
     watcher = transfer.watcher
     chunk = single_chunk(hub.header(transfer.outline.revision), transfer.events, is_last=is_last)
-    transfer.events, transfer.size = [], 0
+    transfer.events = []
+    transfer.size = 0
     watcher.stream.send(watcher.watch_id, chunk, hub.options.delivery_bytes_max)
     watcher.had_events = True

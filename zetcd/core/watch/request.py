@@ -71,7 +71,8 @@ def handle_register(hub: Hub, gateway: GatewayState, message: WatchRegister, now
         "a stream must be registered only once, before it receives any requests"
     )
     stream.next_sequence = message.next_sequence
-    stream.credit_messages, stream.credit_bytes = message.credit_messages, message.credit_bytes
+    stream.credit_messages = message.credit_messages
+    stream.credit_bytes = message.credit_bytes
     for resume in message.watchers:
         # Avoid reusing a known id, so that a delayed cancel request cannot affect a new watcher.
         if resume.watch_id <= _WATCH_ID_COUNTED_MAX:

@@ -170,7 +170,9 @@ class Composer:
         """Encode ``events`` into chunks for ``variant``. The result is empty if every event is filtered out."""
         chunks: list[Chunk] = []
         encoded: list[bytes] = []
-        size, revision, complete = 0, 0, self._complete_revision
+        size = 0
+        revision = 0
+        complete = self._complete_revision
         #: Number of events in ``encoded`` that precede the current revision.
         earlier = 0
         revisions_count = 0
@@ -181,13 +183,16 @@ class Composer:
             if event.revision != revision:
                 if size >= self._chunk_bytes_max:
                     chunks.append(self._chunk(encoded, variant, revision, revisions_count))
-                    encoded, size, revisions_count = [], 0, 0
+                    encoded = []
+                    size = 0
+                    revisions_count = 0
                 revisions_count += 1
                 earlier, revision = len(encoded), event.revision
             if self._free_bytes <= 0:
                 del encoded[earlier:]
                 revisions_count -= 1
-                self.stopped_at, complete = revision, revision - 1
+                self.stopped_at = revision
+                complete = revision - 1
                 break
             body = event.encoded(variant, self._history)
             encoded.append(body)
@@ -204,7 +209,8 @@ class Composer:
         header = ResponseHeader(revision, self._raft_term)
         chunk = chunk_of(header, encoded, variant, self._fragment_bytes)
         if self.keeps_events:
-            chunk.events, chunk.revisions_count = encoded, revisions_count
+            chunk.events = encoded
+            chunk.revisions_count = revisions_count
         return chunk
 
 

@@ -137,7 +137,9 @@ class Session:
     def take(self) -> list[Delivery]:
         """Remove and return the queued deliveries."""
         number, session_id = self.gateway.number, self.session_id
-        outbox, self._outbox, self._open_bytes = self._outbox, [], 0
+        outbox = self._outbox
+        self._outbox = []
+        self._open_bytes = 0
         is_crowded = self.gateway.budget.level() >= CROWDED_LEVEL
         return [Delivery(number, session_id, tuple(bodies), is_crowded) for bodies in outbox]
 

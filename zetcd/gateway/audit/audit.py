@@ -156,9 +156,14 @@ class Audit:
         if type(request) is WatchCreateRequest:
             if self.backlog.is_blocked and isinstance(verdict, Caller):
                 verdict = CannotAudit(_BLOCKED)
-            kind, caller, code, text = LineClass.ACCESS, None, Code.OK, ""
+            kind = LineClass.ACCESS
+            caller = None
+            code = Code.OK
+            text = ""
             if isinstance(verdict, ZetcdError):
-                kind, code, text = LineClass.REFUSAL, verdict.code, verdict.text
+                kind = LineClass.REFUSAL
+                code = verdict.code
+                text = verdict.text
             else:
                 caller = verdict
             if self.backlog.reserve(kind):
@@ -214,10 +219,8 @@ class Audit:
         """Return the next batch of audit lines if one is due, or all remaining lines if ``is_last`` is set."""
         count = self.backlog.omitted_count - self._omitted_count
         if count and (is_last or now >= self._omitted_at):
-            self._omitted_count, self._omitted_at = (
-                self.backlog.omitted_count,
-                now + _OMITTED_SECONDS,
-            )
+            self._omitted_count = self.backlog.omitted_count
+            self._omitted_at = now + _OMITTED_SECONDS
             if self.backlog.reserve(LineClass.ACCESS):
                 line = self._start_line(0, NO_CREDENTIALS, None) | {
                     "request": "OmittedRefusals",

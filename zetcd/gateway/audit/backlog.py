@@ -115,12 +115,12 @@ class AuditBacklog:
         count, lines = len(self._lines), b"\n".join([*self._lines, b""])
         if refused is not None:
             count, lines = refused.count + count, refused.lines + lines
-        self._sent, self._sent_at, self._due_at = (
-            AuditLines(count, lines),
-            now,
-            now + _BATCH_SECONDS,
-        )
-        self._lines, self._bytes, self._must_probe = [], [0] * len(LineClass), False
+        self._sent = AuditLines(count, lines)
+        self._sent_at = now
+        self._due_at = now + _BATCH_SECONDS
+        self._lines = []
+        self._bytes = [0] * len(LineClass)
+        self._must_probe = False
         self._retry_at = float("inf")
         return self._sent
 
@@ -139,7 +139,8 @@ class AuditBacklog:
         if self._has_failed:
             self._retry_at = self._now + _RETRY_SECONDS
         else:
-            self._sent, self._retry_at = None, float("inf")
+            self._sent = None
+            self._retry_at = float("inf")
         self._advance_time(self._now)
 
     def unwritten(self) -> AuditLines | None:

@@ -72,7 +72,8 @@ class SlowRequests:
     def record(self, pending: Pending, now: float, response: Message | None = None) -> None:
         """Record a slow request that has just completed. ``response`` is None if the request failed."""
         if now >= self._refill_at:
-            self._capacity, self._refill_at = _RECORDED_MAX, now + 1.0
+            self._capacity = _RECORDED_MAX
+            self._refill_at = now + 1.0
         if not self._capacity:
             self.omitted += 1
             return

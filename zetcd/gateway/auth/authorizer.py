@@ -78,7 +78,8 @@ class Authorizer:
         else:
             permissions.refresh(records)
         if permissions.revision != self.revision or permissions.is_enabled != self._is_enabled:
-            self.revision, self._is_enabled = permissions.revision, permissions.is_enabled
+            self.revision = permissions.revision
+            self._is_enabled = permissions.is_enabled
             self._identity.refresh(records)
             self.has_changed = True
         return permissions.is_enabled

@@ -136,7 +136,9 @@ class Authenticator:
         if withdrawals == self._revocations:
             return False
         self._revocations = withdrawals
-        self._previous_cache, self._cache, self._signed_users = self._cache, {}, {}
+        self._previous_cache = self._cache
+        self._cache = {}
+        self._signed_users = {}
         return True
 
     def is_revoked(self, token: str, user: str) -> bool:

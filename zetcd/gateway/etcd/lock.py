@@ -116,7 +116,8 @@ def acquire(
     if not lease:
         lease = cast(LeaseGrantResponse, (yield LeaseGrantRequest(SESSION_TTL_SECONDS))).id
         # The client is unaware of this lease, so it cannot renew the lease or use the same key in another call.
-        context.own_lease, context.undo = lease, LeaseRevokeRequest(lease)
+        context.own_lease = lease
+        context.undo = LeaseRevokeRequest(lease)
     place = yield from _enqueue(prefix, value or b"", lease)
     while True:
         if not context.own_lease:

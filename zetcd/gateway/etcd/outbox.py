@@ -220,7 +220,8 @@ class Outbox:
         for token, waiting in list(self._large.items()):
             consumed_bytes = self.transport.consumed_bytes(token)
             if consumed_bytes != waiting.consumed_bytes:
-                waiting.consumed_bytes, waiting.consumed_at = consumed_bytes, now
+                waiting.consumed_bytes = consumed_bytes
+                waiting.consumed_at = now
             elif now - max(waiting.consumed_at, waiting.progress_at) > self.pause_seconds_max:
                 detail = f"the client has read nothing for {self.pause_seconds_max:g} s"
                 self._on_overflow(token, ClientTooSlow(detail))

@@ -246,7 +246,9 @@ class Recipes:
 
     def resume(self, run: _Run, outcome: Outcome, error: ZetcdError | None = None) -> None:
         """Run the recipe until it has to wait."""
-        run.request_id, run.awaits, run.is_emitting = 0, None, False
+        run.request_id = 0
+        run.awaits = None
+        run.is_emitting = False
         if run.is_abandoned:
             if error is None:
                 with suppress(StopIteration, ZetcdError):

@@ -132,7 +132,8 @@ class ResponseEncoder:
                 data += b"\x18" + varint(revision)
             if term:
                 data += b"\x20" + varint(term)
-            self._last_revision, self._last_term = revision, term
+            self._last_revision = revision
+            self._last_term = term
             self._last_header = _HEADER_TAG + varint(len(data)) + data
         return self._last_header
 

@@ -186,7 +186,8 @@ class WatchResponses:
         )
         if is_full or term != self._cached_term:
             self._cache.clear()
-            self._cached_bytes, self._cached_term = 0, term
+            self._cached_bytes = 0
+            self._cached_term = term
         self._cache[raw] = revisions
         self._cached_bytes += size
 

@@ -81,7 +81,8 @@ class LargeFrames:
             return None
         self._waiting.popleft()
         # CPython returns the underlying buffer without copying it.
-        frame, self._frame = self._frame.getvalue(), BytesIO()
+        frame = self._frame.getvalue()
+        self._frame = BytesIO()
         return (session, frame) if session.is_open else None
 
 

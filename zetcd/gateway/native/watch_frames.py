@@ -223,7 +223,9 @@ class WatchFrames:
             slowest.fail(error)
 
     def _take_client_frames(self, client: _Client, frames: list[tuple[bytes, bytes]]) -> None:
-        waiting, routing_id, size = client.frames, client.session.routing_id, 0
+        waiting = client.frames
+        routing_id = client.session.routing_id
+        size = 0
         for _ in range(min(len(waiting), _ITERATION_FRAMES_MAX)):
             frame = waiting.popleft()
             frames.append((routing_id, frame))

@@ -47,7 +47,8 @@ def list_children(
     work = 0
     while True:
         iteration.view.resolve_revision(reading.revision)
-        reading.view, reading.work = iteration.view, 0
+        reading.view = iteration.view
+        reading.work = 0
         while not listing.is_done and reading.work < STEP_WORK:
             listing.advance(may_stop=work + reading.work >= PAGE_WORK_MAX)
         if listing.is_done:
@@ -131,7 +132,8 @@ class _Listing:
             if not self._page.add(len(prefix or key) + _CHILD_BYTES):
                 self._stop(key)
             elif prefix:
-                self._prefix, self._count = prefix, 1
+                self._prefix = prefix
+                self._count = 1
             else:
                 self.children.append(Child(key))
 
@@ -146,7 +148,8 @@ class _Listing:
             low = max(low, key)
             ends = [each for each in (high, self._end) if each is not None and each != TO_END]
             if not ends or low < min(ends):
-                self._low, self._high = low, min(ends, default=TO_END)
+                self._low = low
+                self._high = min(ends, default=TO_END)
                 self._scan = KeyScan(self._reading, low, self._high)
                 return
         self._close()
@@ -159,4 +162,5 @@ class _Listing:
             key = b"" if behind == TO_END else behind
             self._close(is_partial=True)
         self._close()
-        self.next, self._scan = key, None
+        self.next = key
+        self._scan = None

@@ -126,7 +126,8 @@ class _Source:
         self._content = content
 
     def read(self, size: int) -> bytes:
-        chunk, self._content = self._content[:size], self._content[size:]
+        chunk = self._content[:size]
+        self._content = self._content[size:]
         return bytes(chunk)
 
 
@@ -137,7 +138,9 @@ def slices_of(field: object) -> Iterator[bytes]:
         yield bytes(content)
         return
     unpacker = msgpack.Unpacker(_Source(content), read_size=LARGE_BYTES, max_buffer_size=0)
-    left, skip, tell = unpacker.read_array_header(), unpacker.skip, unpacker.tell
+    left = unpacker.read_array_header()
+    skip = unpacker.skip
+    tell = unpacker.tell
     while left:
         start, count = tell(), 0
         while count < min(left, _SLICE_ITEMS) and tell() - start < _SLICE_BYTES:

@@ -120,7 +120,9 @@ def read_range(
         sent = count if chunks.cursor.has_next else count - 1
         if sent > 0 and (is_enough or iteration.is_memory_low):
             part = _response(header, kvs[:sent], encoded_kvs[:sent], chunk)
-            kvs, encoded_kvs, count = kvs[sent:], encoded_kvs[sent:], count - sent
+            kvs = kvs[sent:]
+            encoded_kvs = encoded_kvs[sent:]
+            count = count - sent
             size = response_bytes(kvs) + sum(map(len, encoded_kvs))
         held = chunks.cursor.held_bytes + size + _KEY_OBJECT_BYTES * count
         yield Slice(chunk.visited, part, is_last=False, held_bytes=held)

@@ -100,7 +100,9 @@ class _Sums:
         if self._is_full or (self.children and len(name) + _CHILD_BYTES > self._page.bytes_left):
             self._is_full = True
             return False
-        self._name, self._is_prefix, self._before = name, bool(prefix), self.total
+        self._name = name
+        self._is_prefix = bool(prefix)
+        self._before = self.total
         self.child_count += 1
         return True
 
@@ -117,4 +119,5 @@ class _Sums:
             self._page.add(len(self._name) + _CHILD_BYTES)
             numbers = [now - then for now, then in zip(total, before, strict=True)]
             self.children.append(ChildSize(self._name, self._is_prefix, *numbers))
-        self._name, self._is_prefix = b"", False
+        self._name = b""
+        self._is_prefix = False

@@ -58,7 +58,8 @@ class IndexScan:
         self._prefix = prefix
         self._allowed = Ranges((low, high or FROM_KEY) for low, high in readable)
         #: The walk's current position: the last index key and entry that were visited or skipped.
-        self._position, self._entry = start[:-ENTRY_BYTES], start[-ENTRY_BYTES:]
+        self._position = start[:-ENTRY_BYTES]
+        self._entry = start[-ENTRY_BYTES:]
         spans = _index_spans(prefix, readable)
         self._spans = deque(each for each in spans if each[1] is None or self._position < each[1])
         self._visited = b""

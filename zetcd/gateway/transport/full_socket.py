@@ -45,7 +45,8 @@ class FullSocket:
     def start(self) -> None:
         """Start the checks, unless they are running."""
         if self._timer is None:
-            self._position, self._read_at = _position_of(self._socket), self._loop.time()
+            self._position = _position_of(self._socket)
+            self._read_at = self._loop.time()
             self._timer = self._loop.call_later(_CHECK_SECONDS, self._check)
 
     def resume(self) -> None:
@@ -70,7 +71,8 @@ class FullSocket:
     def _check(self) -> None:
         position, now = _position_of(self._socket), self._loop.time()
         if position != self._position:
-            self._position, self._read_at = position, now
+            self._position = position
+            self._read_at = now
             self._on_reading(now)
         if self._close_seconds is not None:
             if now - self._read_at >= self._close_seconds:

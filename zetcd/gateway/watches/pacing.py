@@ -29,7 +29,8 @@ class Pacing:
         """Return whether the watch actor may keep sending, given a client backlog of ``waiting_bytes``."""
         if waiting_bytes > WAITING_BYTES_MAX:
             if not self._waiting_bytes or waiting_bytes <= self._waiting_bytes - _READ_BYTES:
-                self._waiting_bytes, self._until = waiting_bytes, now + _READ_SECONDS
+                self._waiting_bytes = waiting_bytes
+                self._until = now + _READ_SECONDS
             self._waiting_bytes = max(self._waiting_bytes, waiting_bytes)
             if now < self._until:
                 return False

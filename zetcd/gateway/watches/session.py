@@ -86,7 +86,8 @@ class Stream(StreamPosition):
         if not self.batch:
             if not self.arrived:
                 return None
-            self.batch, self.arrived = self.arrived[::-1], []
+            self.batch = self.arrived[::-1]
+            self.arrived = []
             self.is_confirmed = False
         return self.batch[-1]
 

@@ -115,7 +115,8 @@ class SharedReadIndex:
 
     def request(self, now: float) -> None:
         """Include the waiting streams in the next read index request."""
-        then, self.collected = partial(self._on_response, self.collected), []
+        then = partial(self._on_response, self.collected)
+        self.collected = []
         self._service.gate.confirm(now, now + self._wait_seconds, then, awaits_leader=True)
 
     def record_revision(self) -> None:
@@ -129,7 +130,8 @@ class SharedReadIndex:
             return
         self.record_revision()
         for stream in streams:
-            stream.is_confirmed, stream.is_undecided = True, False
+            stream.is_confirmed = True
+            stream.is_undecided = False
             self._wake(stream)
 
 
@@ -208,7 +210,10 @@ class Watches:
         stream.session.due.pop(stream, None)
         self._granting.pop(stream, None)
         # Free the stream's contents now, because a pending read index request may still reference the stream.
-        stream.watchers, stream.batch, stream.arrived, stream.refusal = {}, [], [], None
+        stream.watchers = {}
+        stream.batch = []
+        stream.arrived = []
+        stream.refusal = None
         self._count_watchers(stream, -stream.watchers_count)
         self._count_held(stream, -stream.held_bytes)
 
@@ -269,7 +274,8 @@ class Watches:
         """Resume a stream if it is no longer blocked."""
         session, refusal = stream.session, stream.refusal
         if refusal is not None and not stream.outstanding and session.refuse(stream, refusal):
-            stream.refusal, stream.is_undecided = None, False
+            stream.refusal = None
+            stream.is_undecided = False
         if (stream.batch or stream.arrived) and _can_continue(stream):
             session.due[stream] = None
             self._due[session] = None

@@ -92,7 +92,9 @@ class Forecaster:
         self._last = StoreSample(0, 0)
         #: The store's cumulative growth, ignoring the space that compactions have freed.
         self._added_bytes = 0
-        self._add_usage, self._revisions, self._live = _Series(), _Series(), _Series()
+        self._add_usage = _Series()
+        self._revisions = _Series()
+        self._live = _Series()
         #: The size of the live keys at the last measurement. `_overhead` is the storage used per byte of data.
         self._live_bytes: int | None = None
         self._overhead = 1.0
@@ -111,7 +113,8 @@ class Forecaster:
             if is_new:
                 if self._has_seen_compaction:
                     self._compaction_seconds = now - self._compacted_at
-                self._compacted_at, self._has_seen_compaction = now, True
+                self._compacted_at = now
+                self._has_seen_compaction = True
         self._add_usage.record(self._added_bytes, now)
         self._revisions.record(reading.revision, now)
         if not self.needs_measuring:
@@ -128,7 +131,8 @@ class Forecaster:
 
     def record_live_size(self, live_bytes: int, history_bytes: int, now: float) -> None:
         """Record the sizes of the live keys and of their history, which share the store's pages."""
-        self._live_bytes, self._measured_bytes = live_bytes, self._last.used_bytes
+        self._live_bytes = live_bytes
+        self._measured_bytes = self._last.used_bytes
         self._overhead = self._last.used_bytes / max(1, live_bytes + history_bytes)
         self._live.record(live_bytes, now)
 

@@ -182,7 +182,9 @@ def _limit_target(own: Sequence[Flow], flows: Sequence[Flow]) -> Limit | None:
 
     A user limit is preferred, because the client cannot evade it by switching to other keys.
     """
-    user, address, prefix = own[0].user, own[0].address, _main_prefix(own)
+    user = own[0].user
+    address = own[0].address
+    prefix = _main_prefix(own)
     by_prefix = Limit(prefix=prefix) if prefix else None
     if not user or "\0" in user or user.endswith("\n"):
         return by_prefix

@@ -114,7 +114,9 @@ def probe(directory: Path, progress: Progress = no_progress) -> str:
 
 
 def _scrub(store: LmdbBackend) -> list[Finding]:
-    scrub, shown, is_done = Scrub(), 0, False
+    scrub = Scrub()
+    shown = 0
+    is_done = False
     with store.read() as transaction:
         while not is_done:
             is_done = scrub.step(transaction)

@@ -38,8 +38,13 @@ class ActionExecutor:
         secrets: dict[str, Json],
     ) -> None:
         """Store the observed state, including the resourceVersion (``version``) and the Secrets (``secrets``)."""
-        self._kube, self._members, self._owner, self._world = kube, members, owner, observed
-        self._version, self._secrets, self._namespace = version, secrets, observed.namespace
+        self._kube = kube
+        self._members = members
+        self._owner = owner
+        self._world = observed
+        self._version = version
+        self._secrets = secrets
+        self._namespace = observed.namespace
 
     async def perform(self, action: a.Action) -> None:
         """Execute a single action.
@@ -47,7 +52,9 @@ class ActionExecutor:
         Raises:
             KubeError, ZetcdError: the action was rejected, or its outcome is unknown.
         """
-        kube, namespace, owner = self._kube, self._namespace, self._owner
+        kube = self._kube
+        namespace = self._namespace
+        owner = self._owner
         match action:
             case a.Save(record):
                 await self._save(msgspec.json.encode(record).decode())

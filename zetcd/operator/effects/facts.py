@@ -89,7 +89,9 @@ def claim_of(source: Json) -> Claim:
 
 def pod_of(source: Json) -> Pod:
     """Extract the fields that the rules need from a pod."""
-    metadata, spec, status = source["metadata"], source["spec"], source["status"]
+    metadata = source["metadata"]
+    spec = source["spec"]
+    status = source["status"]
     conditions = {each["type"]: each for each in status.get("conditions", ())}
     containers = [*status.get("initContainerStatuses", ()), *status.get("containerStatuses", ())]
     main: Json = next((each for each in containers if each["name"] == MAIN_CONTAINER), {})

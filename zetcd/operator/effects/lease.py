@@ -31,7 +31,8 @@ class Lease:
     """Acquires and renews the leader election Lease for this operator."""
 
     def __init__(self, kube: Kube, namespace: str) -> None:
-        self._kube, self._namespace = kube, namespace
+        self._kube = kube
+        self._namespace = namespace
         self._identity = f"{socket.gethostname()}_{secrets.token_hex(4)}"
         self._held_until = 0.0
         #: The most recently read or written resourceVersion, and the time at which it was first observed.
@@ -90,12 +91,11 @@ class Lease:
             written = await self._kube.create(
                 "Lease", self._namespace, {"metadata": {"name": _NAME}, "spec": spec}
             )
-        self._observed_version, self._foreign_lease_seconds = (
-            (written["metadata"]["resourceVersion"], began),
-            0,
-        )
+        self._observed_version = (written["metadata"]["resourceVersion"], began)
+        self._foreign_lease_seconds = 0
         self._terms += not self.term
-        self._held_until, self._kube.covered_seconds = began + duration / 2, call
+        self._held_until = began + duration / 2
+        self._kube.covered_seconds = call
 
     def _may_have_slow_calls(self) -> bool:
         until = self._kube.slow_until

@@ -56,7 +56,9 @@ class Operator:
 
     def __init__(self, namespace: str, repository: str, waits: Timeouts) -> None:
         """Create an operator for the resources in ``namespace``. An empty string selects all namespaces."""
-        self.kube, self.repository, self.waits = Kube(), repository, waits
+        self.kube = Kube()
+        self.repository = repository
+        self.waits = waits
         self.lease = Lease(self.kube, namespace or self.kube.namespace)
         self.http = httpx2.AsyncClient(trust_env=False, verify=False)
         self.passes = asyncio.Semaphore(_CONCURRENT_PASSES_MAX)
@@ -119,12 +121,10 @@ class Reconciler:
     """Runs the reconcile loop (observe, decide, act) for one resource."""
 
     def __init__(self, operator: Operator, namespace: str, name: str) -> None:
-        self._operator, self._kube, self._namespace, self._name = (
-            operator,
-            operator.kube,
-            namespace,
-            name,
-        )
+        self._operator = operator
+        self._kube = operator.kube
+        self._namespace = namespace
+        self._name = name
         self._log = structlog.get_logger().bind(namespace=namespace, cluster=name)
         self.observer = Observer(operator.kube, namespace, name)
         self.changed = asyncio.Event()

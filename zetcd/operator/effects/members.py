@@ -53,7 +53,9 @@ class Members:
         The root ``password`` is used only if the operator is not authenticated by a client certificate.
         """
         self._password = password
-        self._names, self._tls, self._stack = names, tls, stack
+        self._names = names
+        self._tls = tls
+        self._stack = stack
         self._clients: dict[str, AsyncClient] = {}
 
     def client(self, member: str) -> AsyncClient:

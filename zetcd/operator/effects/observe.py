@@ -44,7 +44,9 @@ class Observer:
     """Reads the Kubernetes objects for one resource. The resource, its pods and its claims are never cached."""
 
     def __init__(self, kube: Kube, namespace: str, name: str) -> None:
-        self._kube, self._namespace, self._name = kube, namespace, name
+        self._kube = kube
+        self._namespace = namespace
+        self._name = name
         self._cache: dict[str, dict[str, Json]] = {}
         self._changes = 0
 

@@ -59,7 +59,9 @@ def check_archive(cluster: Cluster) -> Step | None:
     The archive is listed from a separate pod, because the operator cannot mount a claim and may not have access to the
     bucket.
     """
-    pod, backup, order = cluster.check, cluster.spec.backup, cluster.restore
+    pod = cluster.check
+    backup = cluster.spec.backup
+    order = cluster.restore
     if backup is None or cluster.record.founded or (order and order.source.volumes):
         return None if pod is None or pod.is_terminating else _delete(pod)
     if pod is None:

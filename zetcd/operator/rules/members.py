@@ -75,7 +75,9 @@ def refill(cluster: Cluster) -> Step | None:
 
 def _retire_volume(cluster: Cluster, replica: Replica, damage: str) -> Step:
     """Stop a member before retiring its volume, so that the member can be restarted if needed for quorum."""
-    name, pod, claim = replica.name, replica.pod, replica.claim
+    name = replica.name
+    pod = replica.pod
+    claim = replica.claim
     if not cluster.can_stop(replica):
         if _is_corrupt_one_of_two(cluster, replica):
             return _remove(cluster, replica, State.REPLACING, damage)

@@ -47,7 +47,9 @@ _FIELDS: Final = {
 
 def restore(cluster: Cluster) -> Step | None:
     """Prepare the requested restore, then switch the cluster to the restored data."""
-    order, job, record = cluster.restore, cluster.job, cluster.record
+    order = cluster.restore
+    job = cluster.job
+    record = cluster.record
     wanted = order.id if order else record.restores[-1] if record.survivor else ""
     if job is not None and job.restore != wanted and not job.is_terminating:
         return step(State.RESTORING, "", DeletePod(job))

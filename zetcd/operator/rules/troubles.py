@@ -217,7 +217,9 @@ def member_down(cluster: Cluster) -> Step | None:
     # A member that only waits for the new version comes last, because another member's failure delays its update.
     found.sort(key=lambda each: bool(version_needed(cluster, each[1])))
     trouble, replica = max(refused or found, key=lambda each: each[0].state is State.STUCK)
-    pod, record, text = replica.pod, cluster.record, trouble.text
+    pod = replica.pod
+    record = cluster.record
+    text = trouble.text
     assert pod is not None
     if pod.template != record.applied.digest and not replica.is_node_down:
         text = _stopped_update(cluster, replica, text)

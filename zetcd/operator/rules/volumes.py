@@ -82,7 +82,9 @@ def usable_volumes(cluster: Cluster) -> dict[str, list[Claim]]:
     The name of a set of copied claims is derived from their uids, so a restore request for that set does not match
     later copies of the same backup.
     """
-    observed, originals, copies = cluster.world, dict[str, list[Claim]](), dict[str, list[Claim]]()
+    observed = cluster.world
+    originals = dict[str, list[Claim]]()
+    copies = dict[str, list[Claim]]()
     for each in observed.claims:
         if each.has_data and not each.is_moved(cluster.names):
             group = copies if cluster.is_copy(each) else originals
@@ -109,7 +111,9 @@ def write_marks(cluster: Cluster) -> Step | None:
 
 
 def _desired_marks(cluster: Cluster, claim: Claim) -> dict[str, str | float]:
-    record, uid, order = cluster.record, cluster.world.uid, cluster.restore
+    record = cluster.record
+    uid = cluster.world.uid
+    order = cluster.restore
     is_current = claim.incarnation == record.incarnation
     wanted: dict[str, str | float] = {}
     if is_current or claim.owner == uid:

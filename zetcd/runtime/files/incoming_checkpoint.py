@@ -89,7 +89,10 @@ class IncomingCheckpoint:
         self.close()
         if self._file_name:
             self._files.filesystem.unlink(self._files.path(self._file_name))
-        self._file_name, self._digest, self._length, self._flushed = "", b"", 0, 0
+        self._file_name = ""
+        self._digest = b""
+        self._length = 0
+        self._flushed = 0
         self._window = WriteWindow()
 
     def verify(self, digest: bytes) -> bool:

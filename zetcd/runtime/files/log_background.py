@@ -85,12 +85,16 @@ class LogBackground:
         self._spare_bytes = 0
         #: Whether the spare segment is held back as the reserve.
         self._is_reserve = False
-        self._reserve_at, self._fast_batches, self._is_measured_fast = 0.0, 0, False
+        self._reserve_at = 0.0
+        self._fast_batches = 0
+        self._is_measured_fast = False
         self._stop_filling = tasks.event()
         self._retry_at = 0.0
         self._attempt_seconds = 0.0
         self._batches = 0
-        self._period_began, self._period_seconds, self._period_bytes = self._now(), 0.0, 0
+        self._period_began = self._now()
+        self._period_seconds = 0.0
+        self._period_bytes = 0
         #: The names of the segments to delete. An empty name only wakes the thread.
         self._removals = tasks.queue()
         self._remover: Future[None] | None = None
@@ -120,11 +124,15 @@ class LogBackground:
                 self._on_slow_period(size, seconds, now)
         else:
             self._fast_batches += 1
-        self._period_began, self._period_seconds, self._period_bytes = now, 0.0, 0
+        self._period_began = now
+        self._period_seconds = 0.0
+        self._period_bytes = 0
         is_fast = self._fast_batches >= _RESERVE_BATCHES or self._is_measured_fast
         if is_fast and now >= self._reserve_at and self._is_idle and not self._is_filled:
-            self._reserve_at, self._is_measured_fast = now + _RETRY_SECONDS, False
-            self._spare_bytes, self._is_reserve = self._size_for(0), True
+            self._reserve_at = now + _RETRY_SECONDS
+            self._is_measured_fast = False
+            self._spare_bytes = self._size_for(0)
+            self._is_reserve = True
             self._start(lambda: self._place_reserve(is_new=True))
 
     def _on_slow_period(self, size: int, seconds: float, now: float) -> None:
@@ -135,12 +143,14 @@ class LogBackground:
         is_due = now >= self._retry_at or seconds > _RETRY_SLOWDOWN * self._attempt_seconds
         if not is_due or not self._is_idle or self.has_filled_spare:
             return
-        self._retry_at, self._attempt_seconds = now + _RETRY_SECONDS, seconds
+        self._retry_at = now + _RETRY_SECONDS
+        self._attempt_seconds = seconds
         if self.has_reserve:
             self._start(self._release_reserve_if_slow)
         else:
             rate = self._period_bytes / (now - self._period_began)
-            self._spare_bytes, self._is_reserve = self._size_for(rate), False
+            self._spare_bytes = self._size_for(rate)
+            self._is_reserve = False
             self._start(lambda: self._prepare(rate))
 
     def _size_for(self, rate: float) -> int:
@@ -158,7 +168,9 @@ class LogBackground:
 
     def _prepare(self, rate: float) -> int | None:
         self._name_sync.result()
-        files, path, filled = self._files, self._spare_path, None
+        files = self._files
+        path = self._spare_path
+        filled = None
         self._files.discard(self._spare_path)
         try:
             if self._has_capacity() and files.overwrites_in_place(self._directory):
@@ -217,7 +229,8 @@ class LogBackground:
                 return
             if self._files.size_of(path) != size or not self._has_capacity():
                 self._files.discard(path)
-                self._spare, self._is_reserve = None, False
+                self._spare = None
+                self._is_reserve = False
 
     @property
     def _is_idle(self) -> bool:
@@ -247,7 +260,8 @@ class LogBackground:
             return None
         filled = self._spare.result()
         self.check_reserve()
-        self._spare, self._reserve_at = None, 0.0
+        self._spare = None
+        self._reserve_at = 0.0
         if filled is None or self._files.size_of(self._spare_path) is None:
             self._is_reserve = False
             return None

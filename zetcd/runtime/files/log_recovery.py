@@ -119,7 +119,9 @@ class _Recovery:
         self.log.segments[header.number] = Segment(header, header.seed, start_of(header))
 
     def skip(self, gap: Gap) -> None:
-        self.log.damage, self._is_in_gap, self._knows_vote = gap.reason, True, False
+        self.log.damage = gap.reason
+        self._is_in_gap = True
+        self._knows_vote = False
 
     def replay(self, found: BatchFound) -> None:
         if self._is_in_gap:
@@ -141,7 +143,8 @@ class _Recovery:
         """Treat the first batch after a gap as the start of the log, as if all earlier data had been released."""
         log, number = self.log, max(self.log.segments)
         segment, header = log.segments[number], found.batch.header
-        log.segments, self._is_in_gap = {number: segment}, False
+        log.segments = {number: segment}
+        self._is_in_gap = False
         if header.offset == SEGMENT_HEADER_BYTES:
             log.damaged_segment = number - 1
             self._begin_index(segment.header.first_index, segment.header.previous_term)
@@ -153,7 +156,8 @@ class _Recovery:
     def _begin_index(self, first_index: Index, previous_term: Term) -> None:
         before = self.log.index
         index = self.log.index = LogIndex(first_index=first_index, previous_term=previous_term)
-        index.hard_state, index.log_identity = before.hard_state, before.log_identity
+        index.hard_state = before.hard_state
+        index.log_identity = before.log_identity
         index.snapshot = before.snapshot
 
     def check_end(self, end: SegmentEnd, synced: SyncedEnd | None) -> None:

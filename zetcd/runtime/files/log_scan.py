@@ -239,7 +239,8 @@ class LogScan:
         self, file_name: str, name: str, previous: SegmentEnd | None, *, is_last: bool
     ) -> Iterator[ScanEvent]:
         """Yield the events for segment ``name``, reading it from ``file_name``."""
-        self._position.name, self._position.offset = name, 0
+        self._position.name = name
+        self._position.offset = 0
         is_read_only = not (is_last and self.is_durable)
         file = self.filesystem.open(f"{self.directory}/{file_name}", is_read_only=is_read_only)
         try:

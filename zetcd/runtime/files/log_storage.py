@@ -316,7 +316,8 @@ class LogStorage:
                 self._write_batch(segment, draft)
         except OSError as error:
             self._fail(error)
-        self._is_sync_due, self._batch_bytes = True, draft.length
+        self._is_sync_due = True
+        self._batch_bytes = draft.length
         if segment.end.offset > self._zeroed_end and draft.length < self._options.zeroed_bytes // 4:
             self._zero_ahead(segment)
 
@@ -446,7 +447,9 @@ class LogStorage:
 
     def _rename_prepared(self, header: SegmentHeader, replaced: Segment | None = None) -> None:
         """Give the prepared segment its final name. Until that is durable, recovery finds it through the trailer."""
-        path, prepared, self._file = f"{self._directory}/{header.name}", self._file, None
+        path = f"{self._directory}/{header.name}"
+        prepared = self._file
+        self._file = None
         if prepared is not None:
             # On a bind mount from Windows, fstat fails for a file that was renamed while it was open.
             prepared.close()

@@ -105,7 +105,9 @@ class LogTailer:
         with suppress(FileNotFoundError):
             file, header = self._open_segment(self._next_name)
             self._file.close()
-            self._file, self._segment, self._next_name = file, self._add(header), ""
+            self._file = file
+            self._segment = self._add(header)
+            self._next_name = ""
             return True
         return False
 

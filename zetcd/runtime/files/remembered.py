@@ -69,4 +69,5 @@ class PersistedValue(Generic[T]):
             log = structlog.get_logger()
             log.warning("cannot write a file", file=str(self._path), error=str(error))
         else:
-            self.stored, self._has_failed = value, False
+            self.stored = value
+            self._has_failed = False

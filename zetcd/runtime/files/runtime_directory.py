@@ -230,7 +230,8 @@ class DataDirectory:
                 )
             except OSError as error:
                 raise DiskFailed(f"{self.path / _INCARNATION_NAME}: {error}") from error
-            self._incarnation, self._reserved = last, last + INCARNATIONS_RESERVED
+            self._incarnation = last
+            self._reserved = last + INCARNATIONS_RESERVED
         self._incarnation += 1
         if self._reserved - self._incarnation == INCARNATIONS_RESERVED // 2:
             self._next_reservation = in_background(self._reserve)

@@ -59,9 +59,11 @@ class FillPacer:
 
     def record_latency(self, latency: float) -> None:
         """Record a new measurement, and start over if the disk has changed."""
-        self._unexpected_seconds, latency = 0.0, max(latency, SLOW_SECONDS)
+        self._unexpected_seconds = 0.0
+        latency = max(latency, SLOW_SECONDS)
         if not 1 / _LATENCY_TOLERANCE < latency / self._latency < _LATENCY_TOLERANCE:
-            self._latency, self._lagging_steps = latency, 0
+            self._latency = latency
+            self._lagging_steps = 0
             self.step_bytes = _step_near(latency * _INITIAL_BYTES_PER_SECOND)
 
     def record_write(self, seconds: float) -> float:

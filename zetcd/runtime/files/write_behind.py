@@ -52,7 +52,8 @@ class WriteWindow:
         self._completed: deque[tuple[float, int]] = deque(maxlen=64)
         #: The duration and size of each range that was written alone during the current measurement.
         self._probes: list[tuple[float, int]] = []
-        self._latency, self._probe_bytes = 0.0, 0
+        self._latency = 0.0
+        self._probe_bytes = 0
         self._waited_seconds = 0.0
 
     def flush(self, file: File, offset: int, size: int) -> None:
@@ -71,7 +72,8 @@ class WriteWindow:
             self._probes.append((self._await_oldest(file), end - start))
         if len(self._probes) == _PROBES_COUNT:
             self._latency, self._probe_bytes = min(self._probes)
-            self._probes, self._waited_seconds = [], 0.0
+            self._probes = []
+            self._waited_seconds = 0.0
 
     def _is_full(self) -> bool:
         since = self._now() - self._latency
@@ -150,7 +152,8 @@ class Sweep:
         status = self._path.stat()
         if status.st_mtime_ns != self._changed_ns:
             self._changed_ns = status.st_mtime_ns
-            self.offset, self._end = 0, status.st_size
+            self.offset = 0
+            self._end = status.st_size
 
     def _step(self, now: float) -> None:
         start, size = self.offset, max(2 * STEP_BYTES_MIN, self._end // SWEEP_STEPS + 1)

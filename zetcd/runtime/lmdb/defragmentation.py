@@ -124,7 +124,8 @@ class Defragmentation:
         if self._table == max(Table):
             self._complete()
         else:
-            self._table, self._last = Table(self._table + 1), None
+            self._table = Table(self._table + 1)
+            self._last = None
 
     def _check_count(self) -> None:
         """Raise an error if the table has lost rows, because the copy's new row count would hide the loss."""

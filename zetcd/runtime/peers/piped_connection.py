@@ -52,7 +52,8 @@ class PipedEnd(asyncio.Protocol):
             self._arrival = None
         if not self._early:
             raise ConnectionResetError("the connection was closed")
-        data, self._early = b"".join(self._early), []
+        data = b"".join(self._early)
+        self._early = []
         return data
 
     async def read_line(self, bytes_max: int) -> bytes:

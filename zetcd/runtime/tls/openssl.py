@@ -57,7 +57,8 @@ def _library() -> ctypes.CDLL | None:
         library = ctypes.CDLL(_ssl.__file__)
         for name, (result, arguments) in _FUNCTIONS.items():
             function = getattr(library, name)
-            function.restype, function.argtypes = result, arguments
+            function.restype = result
+            function.argtypes = arguments
     except (AttributeError, OSError):
         return None
     return library

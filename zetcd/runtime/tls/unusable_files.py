@@ -91,7 +91,9 @@ def revoked_serials(path: str) -> frozenset[int]:
     if not path:
         return frozenset()
     content = Path(path).read_bytes()
-    serials, position, is_damaged = _first_list(content), 0, False
+    serials = _first_list(content)
+    position = 0
+    is_damaged = False
     while found := _LIST.search(content, position):
         position = found.end()
         end = position + (int.from_bytes(found[1][1:]) if found[1] else 0)

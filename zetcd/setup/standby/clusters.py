@@ -27,7 +27,8 @@ class Clusters:
     """This machine's view of the etcd cluster and its standby. Methods raise `SetupError` on failure."""
 
     def __init__(self, credentials: SourceOptions, layout: Layout, pass_to: str) -> None:
-        self._layout, self._pass_to = layout, pass_to
+        self._layout = layout
+        self._pass_to = pass_to
         self._local = replace(credentials, endpoints=layout.advertise_client_urls)
         with self._etcd() as source:
             # Verify that the credentials grant root access by listing the users, which only root may do.

@@ -49,7 +49,9 @@ class Preparation:
     """A single run of ``zetcd standby prepare``. Methods raise `SetupError` on failure."""
 
     def __init__(self, host: Host, options: PrepareOptions, find: FindEtcd) -> None:
-        self._host, self._options, self._find = host, options, find
+        self._host = host
+        self._options = options
+        self._find = find
         earlier = files.saved_layout(host)
         if earlier and options.port_offset not in (0, earlier.port_offset):
             text = (
@@ -94,7 +96,9 @@ class Preparation:
 
     def _configure(self) -> None:
         """Run the preflight checks and write the initial configuration."""
-        host, etcd, clusters = self._host, self._etcd, self._clusters
+        host = self._host
+        etcd = self._etcd
+        clusters = self._clusters
         layout.refuse(list(clusters.obstacles()))
         others = [url for e in clusters.members if e is not clusters.own for url in e.peerURLs]
         join = (
@@ -213,7 +217,9 @@ class Preparation:
         return [e.name for e in others if voters.isdisjoint(self._layout.shifted(e.peerURLs))]
 
     def _print_summary(self, config: Config) -> None:
-        host, status, offset = self._host, _status_of(config), self._layout.port_offset
+        host = self._host
+        status = _status_of(config)
+        offset = self._layout.port_offset
         passing = f" and forwarding client traffic to {self._pass_to}" if self._pass_to else ""
         print_line(f"\n{config.name} is replicating from etcd{passing}.")
         found = readiness.machine_problems(config, status, self._etcd)

@@ -71,7 +71,8 @@ class PeriodicCompactor:
         self._is_first = False
         if revision <= serving_state.compact_revision:
             # A client has already compacted up to this revision. Treat the compaction as complete, as etcd does.
-            self._done, self._done_at = revision, now
+            self._done = revision
+            self._done_at = now
             return None
         self._proposed = revision
         return revision
@@ -79,7 +80,8 @@ class PeriodicCompactor:
     def _record_done(self, compact_revision: Revision, now: float) -> None:
         """Mark the proposed compaction as complete once it has been applied to the store."""
         if self._proposed and compact_revision >= self._proposed:
-            self._done, self._done_at = self._proposed, now - self._pause
+            self._done = self._proposed
+            self._done_at = now - self._pause
             self._proposed = 0
 
 

@@ -78,7 +78,9 @@ class Walk(Check):
             self._last_key = transaction.table(self.table).last_key() or b""
         self.begin_slice(transaction)
         has_many = self.table in MULTI_VALUE_TABLES
-        last_key, least, before = self._last_key, self._next, None
+        last_key = self._last_key
+        least = self._next
+        before = None
         bytes_left = rows_max * BYTES_PER_ROW
         for count, row in enumerate(self._rows(transaction, rows_max + 1)):
             place = row if has_many else (row[0], b"")

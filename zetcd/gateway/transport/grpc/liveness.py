@@ -106,7 +106,8 @@ def set_timer(connection: Connection, at: float, now: float) -> None:
 def check(connection: Connection, now: float) -> None:
     """Handle any timeouts and pings that are due on a connection, and reschedule its timer."""
     connection.now = now
-    connection.timer_at, connection.timer_slot = float("inf"), 0
+    connection.timer_at = float("inf")
+    connection.timer_slot = 0
     if connection.is_closed:
         return
     if now < connection.silent_until:

@@ -95,7 +95,8 @@ class FrameReader:
         Raises:
             WebSocketFault: the bytes are not a valid client frame.
         """
-        data, self._buffer = self._buffer + data, b""
+        data = self._buffer + data
+        self._buffer = b""
         position = 0
         while position < len(data):
             if self._left:
@@ -125,7 +126,8 @@ class FrameReader:
             raise WebSocketFault("missing or unexpected continuation frame")
         self._is_in_message = not header.is_final
         self._mask = header.mask
-        self._left, self._offset = header.length, 0
+        self._left = header.length
+        self._offset = 0
 
 
 class _Header(NamedTuple):
@@ -142,7 +144,9 @@ def _read_header(data: bytes, start: int) -> _Header | None:
     if len(data) < start + 2:
         return None
     first, second = data[start], data[start + 1]
-    opcode, is_final, length = first & 0xF, bool(first & _FINAL), second & ~_MASKED
+    opcode = first & 0xF
+    is_final = bool(first & _FINAL)
+    length = second & ~_MASKED
     if first & _RESERVED or opcode not in _OPCODES:
         raise WebSocketFault("frame uses an extension that was not negotiated")
     if not second & _MASKED:

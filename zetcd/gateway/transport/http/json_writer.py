@@ -41,7 +41,8 @@ class _Level:
         if field.is_repeated and self.open_list == field.name:
             return b","
         before = (b"]" if self.open_list else b"") + (b"" if self.is_first else b",")
-        self.open_list, self.is_first = field.name if field.is_repeated else "", False
+        self.open_list = field.name if field.is_repeated else ""
+        self.is_first = False
         return before + _encode(field.name) + (b":[" if field.is_repeated else b":")
 
 

@@ -513,7 +513,8 @@ def _switch(connection: HttpConnection, exchange: Exchange) -> None:
     machine = connection.machine
     connection.write(machine.send(switch(exchange.request)))
     connection.frames = FrameReader()
-    exchange.has_sent_headers, exchange.has_ended = True, False
+    exchange.has_sent_headers = True
+    exchange.has_ended = False
     _open(connection, exchange)
     _take_frames(connection, connection.frames, machine.trailing_data[0])
 
