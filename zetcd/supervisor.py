@@ -31,15 +31,7 @@ from zetcd.actors.actor import (
 )
 from zetcd.actors.apply.entry_mark import EntryMark
 from zetcd.actors.apply.store_failures import distrust_store, retries_on_disk, take_report
-from zetcd.actors.parts import (
-    Part,
-    Parts,
-    handlers,
-    ignored,
-    on,
-    on_timed,
-    on_timed_from,
-)
+from zetcd.actors.parts import Part, Parts, handlers, ignored, on, on_timed, on_timed_from
 from zetcd.config import Config
 from zetcd.core.repair.policy import DamageReport
 from zetcd.errors import ExitCode

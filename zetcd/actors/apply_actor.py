@@ -45,12 +45,7 @@ from zetcd.actors.apply.store_encryption import encryption_of
 from zetcd.actors.apply.store_moves import reported_budget
 from zetcd.actors.apply.store_opening import DamagedFiles, open_store
 from zetcd.actors.apply.store_upkeep import StoreMaintenance
-from zetcd.actors.parts import (
-    Part,
-    Parts,
-    handlers,
-    on,
-)
+from zetcd.actors.parts import Part, Parts, handlers, on
 from zetcd.actors.run import ActorContext
 from zetcd.actors.slow_request_log import log_slow_apply
 from zetcd.actors.state_text import facts_of

@@ -18,14 +18,7 @@ import msgspec
 import structlog
 
 from zetcd.actors.actor import APPLY, SNAPSHOT, SUPERVISOR, WAL, WATCH, Actor, gateway_addresses
-from zetcd.actors.parts import (
-    Part,
-    Parts,
-    handlers,
-    ignored,
-    on,
-    on_from,
-)
+from zetcd.actors.parts import Part, Parts, handlers, ignored, on, on_from
 from zetcd.actors.raft.apply_feed import ApplyFeed
 from zetcd.actors.raft.aside import AsideCheck
 from zetcd.actors.raft.cluster_clock import ClusterClock

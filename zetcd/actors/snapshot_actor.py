@@ -14,12 +14,7 @@ from random import Random
 from typing import Final
 
 from zetcd.actors.actor import APPLY, RAFT, SUPERVISOR, WAL, Actor, gateway_addresses
-from zetcd.actors.parts import (
-    Part,
-    Parts,
-    handlers,
-    ignored,
-)
+from zetcd.actors.parts import Part, Parts, handlers, ignored
 from zetcd.actors.repair.divergence_check import DivergenceCheck
 from zetcd.actors.repair.scrubber import Scrubber
 from zetcd.actors.repair.suspect_log import SuspectLog

@@ -24,13 +24,7 @@ from zetcd.actors.commit_delay import CommitDelay
 from zetcd.actors.disk_pressure import DiskPressure
 from zetcd.actors.downgrade import LogFormat
 from zetcd.actors.log_release import DEFAULT_RELEASE, LogReleaser, ReleaseOptions
-from zetcd.actors.parts import (
-    Part,
-    Parts,
-    handlers,
-    ignored,
-    on,
-)
+from zetcd.actors.parts import Part, Parts, handlers, ignored, on
 from zetcd.actors.repair.log_repair import LogRepair
 from zetcd.actors.repair.unusable_log import UnusableLog, open_usable_log
 from zetcd.actors.run import ActorContext

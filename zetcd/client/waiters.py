@@ -70,7 +70,7 @@ class Waiters:
         self._sleeping: dict[Waiter, None] = {}
         #: Writing a byte to this socket pair interrupts the poll.
         self._reader, self._writer = socket.socketpair()
-        self._reader.setblocking(False)
+        self._reader.setblocking(False)  # noqa: FBT003
         self.descriptor = self._reader.fileno()
         self._is_interrupted = False
         self._is_closed = False

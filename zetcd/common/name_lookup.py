@@ -112,7 +112,7 @@ class NameLookups:
         # Use a socket pair, because clients also run on Windows, which can poll only sockets.
         self._reader, self._writer = socket.socketpair()
         for end in (self._reader, self._writer):
-            end.setblocking(False)
+            end.setblocking(False)  # noqa: FBT003
             weakref.finalize(self, end.close).atexit = False
         self._descriptor = self._reader.fileno()
         #: Protects the file descriptor and the table of pending lookups.

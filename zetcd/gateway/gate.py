@@ -263,7 +263,7 @@ class ReadinessGate:
         member has no leader.
         """
         if not self._can_confirm(awaits_leader):
-            then(False)
+            then(False)  # noqa: FBT003
             return
         ticket = Pending(then, 0, Confirmation(), started=now, deadline=deadline)
         self._tickets[ticket] = awaits_leader

@@ -55,7 +55,7 @@ def _bind(url: str, key: str, *, is_shared: bool) -> socket.socket:
     listener, where = listening_socket(address.host, address.port)
     if is_shared:
         listener.setsockopt(socket.SOL_SOCKET, socket.SO_REUSEPORT, 1)
-    listener.setblocking(False)
+    listener.setblocking(False)  # noqa: FBT003
     try:
         listener.bind(where)
     except OSError as error:
@@ -74,7 +74,7 @@ def _bind_file(path: Path) -> socket.socket:
         if path.is_socket():
             path.unlink()
     listener = socket.socket(socket.AF_UNIX, socket.SOCK_STREAM)
-    listener.setblocking(False)
+    listener.setblocking(False)  # noqa: FBT003
     try:
         listener.bind(str(path))
     except OSError:

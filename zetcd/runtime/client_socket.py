@@ -211,7 +211,7 @@ class ZmqClientSocket:
         read = self._socket.recv
         while len(messages) < limit and has_input(self._socket):
             # A ROUTER socket delivers whole messages, so the second part is always available.
-            messages.append((read(_NOBLOCK), read(_NOBLOCK, False)))
+            messages.append((read(_NOBLOCK), read(_NOBLOCK, False)))  # noqa: FBT003
             if messages[-1][1].more:
                 self._discard_rest()
         self.connections.read_events(is_drained=len(messages) < limit)

@@ -110,7 +110,7 @@ class _Connection:
         self._open = 2
         owner.connections.add(self)
         for each in (client, source):
-            each.setblocking(False)
+            each.setblocking(False)  # noqa: FBT003
             if each.family != socket.AF_UNIX:
                 each.setsockopt(socket.IPPROTO_TCP, socket.TCP_NODELAY, 1)
                 keep_alive(each)

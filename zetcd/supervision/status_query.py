@@ -140,7 +140,7 @@ def _diagnose_timeout(path: Path, seconds: float) -> str:
     silent = f"running, but did not respond within {seconds:g} s: it is either hung or overloaded"
     try:
         with system_socket(AF_UNIX) as probe:
-            probe.setblocking(False)
+            probe.setblocking(False)  # noqa: FBT003
             probe.connect(str(path))
             pid, _, _ = _CREDENTIALS.unpack(
                 probe.getsockopt(SOL_SOCKET, SO_PEERCRED, _CREDENTIALS.size)

@@ -44,7 +44,7 @@ class LogQueue:
         self.is_terminal = is_terminal
         self._sender, self._receiver = socket.socketpair(socket.AF_UNIX, socket.SOCK_SEQPACKET)
         self._sender.setsockopt(socket.SOL_SOCKET, socket.SO_SNDBUF, QUEUE_BYTES_MAX)
-        self._sender.setblocking(False)
+        self._sender.setblocking(False)  # noqa: FBT003
         self._unsent_count = 0
         self._buffer = memoryview(bytearray(_HEADER.size + LINE_BYTES_MAX))
         self._writers: list[_Writer] = []

@@ -5,14 +5,7 @@ import pytest
 from tests.unit.actors.memory_cluster import MemoryCluster
 from zetcd.actors import apply_actor, raft_actor, wal_actor
 from zetcd.actors.actor import APPLY, RAFT, WAL
-from zetcd.actors.parts import (
-    NEVER,
-    Part,
-    Parts,
-    handlers,
-    on,
-    on_timed,
-)
+from zetcd.actors.parts import NEVER, Part, Parts, handlers, on, on_timed
 from zetcd.errors import InvariantViolation
 from zetcd.messages.node import Drained, Hello, Propose, ReadIndex, Shutdown
 from zetcd.messages.storage import Appended, LogRead, StorageAppend, StorageApply

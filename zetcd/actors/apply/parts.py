@@ -7,14 +7,7 @@ from zetcd.actors.apply.leader_tasks import LeaderTasks
 from zetcd.actors.apply.members import Members
 from zetcd.actors.apply.pending_responses import PendingResponses
 from zetcd.actors.apply.standby import StandbyTasks
-from zetcd.actors.parts import (
-    NEVER,
-    Part,
-    handlers,
-    on,
-    on_from,
-    on_timed,
-)
+from zetcd.actors.parts import NEVER, Part, handlers, on, on_from, on_timed
 from zetcd.core.apply import Applier
 from zetcd.messages.digest import DigestQuery
 from zetcd.messages.node import (

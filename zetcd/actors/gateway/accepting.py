@@ -29,13 +29,13 @@ class AcceptPacer:
         """Record a new connection. ``is_busy`` means that work is scheduled for the next event loop iteration."""
         self._idle_iterations = 0
         if is_busy and not self._iterations:
-            self._suspend(True)
+            self._suspend(True)  # noqa: FBT003
             self._next_iteration()
 
     def _next_iteration(self) -> None:
         if self._iterations >= ITERATIONS_MAX or self._idle_iterations > _IDLE_ITERATIONS:
             self._iterations = 0
-            self._suspend(False)
+            self._suspend(False)  # noqa: FBT003
             return
         self._iterations += 1
         self._idle_iterations += 1

@@ -31,14 +31,7 @@ from zetcd.actors.actor import (
 from zetcd.actors.defect_log import logged_defects
 from zetcd.actors.gateway.refusals import RefusalLog, refusal_metrics
 from zetcd.actors.gateway.tokens import tokens_of
-from zetcd.actors.parts import (
-    Part,
-    Parts,
-    handlers,
-    ignored,
-    on,
-    on_timed,
-)
+from zetcd.actors.parts import Part, Parts, handlers, ignored, on, on_timed
 from zetcd.actors.run import ActorContext
 from zetcd.actors.slow_request_log import SlowRequestLog, slow_request_seconds
 from zetcd.actors.state_text import facts_of

@@ -8,13 +8,7 @@ import msgspec
 import structlog
 
 from zetcd.actors.actor import APPLY, SNAPSHOT
-from zetcd.actors.parts import (
-    NEVER,
-    Part,
-    handlers,
-    on,
-    on_timed,
-)
+from zetcd.actors.parts import NEVER, Part, handlers, on, on_timed
 from zetcd.actors.raft.peers import Peers
 from zetcd.config import Config
 from zetcd.core.raft.raw_node import RawNode

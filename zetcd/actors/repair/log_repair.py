@@ -15,12 +15,7 @@ from __future__ import annotations
 from typing import Final
 
 from zetcd.actors.log_release import LogReleaser
-from zetcd.actors.parts import (
-    Part,
-    handlers,
-    on,
-    on_timed,
-)
+from zetcd.actors.parts import Part, handlers, on, on_timed
 from zetcd.common.scalars import Index, NodeID
 from zetcd.core.repair.policy import PERSISTENT_ERROR_SECONDS
 from zetcd.core.wal.segment import parse_segment_name

@@ -8,14 +8,7 @@ from pathlib import Path
 from typing import Final
 
 from zetcd.actors.actor import APPLY, RAFT, WAL
-from zetcd.actors.parts import (
-    Part,
-    handlers,
-    ignored,
-    on,
-    on_timed,
-    on_timed_from,
-)
+from zetcd.actors.parts import Part, handlers, ignored, on, on_timed, on_timed_from
 from zetcd.actors.repair.divergence_check import DivergenceCheck
 from zetcd.actors.repair.scrubber import Scrubber
 from zetcd.actors.run import ActorContext

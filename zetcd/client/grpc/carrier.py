@@ -56,7 +56,7 @@ class Relay:
             server_name: the name to verify in the server's certificate. Defaults to the host name if empty.
         """
         self.socket, self._other = socket.socketpair()
-        self.socket.setblocking(False)
+        self.socket.setblocking(False)  # noqa: FBT003
         self._owner = OwnerProcess()
         self._address = address
         self._tls = tls
@@ -75,11 +75,11 @@ class Relay:
         """Pass ``data`` to the relay thread, waiting for it only if the socket's buffer is full."""
         _write(self.socket, data)
         if data:
-            self.socket.setblocking(True)
+            self.socket.setblocking(True)  # noqa: FBT003
             try:
                 self.socket.sendall(data)
             finally:
-                self.socket.setblocking(False)
+                self.socket.setblocking(False)  # noqa: FBT003
 
     def close(self) -> None:
         """Close the connection, causing the relay thread to exit."""
@@ -182,8 +182,8 @@ class Relay:
 
         Return False if the server does not speak HTTP/2.
         """
-        server.setblocking(False)
-        self._other.setblocking(False)
+        server.setblocking(False)  # noqa: FBT003
+        self._other.setblocking(False)  # noqa: FBT003
         outgoing, incoming = bytearray(), bytearray()
         is_greeted = False
         while True:
@@ -198,7 +198,7 @@ class Relay:
                     return False
                 is_greeted = True
             if is_over:
-                self._other.setblocking(True)
+                self._other.setblocking(True)  # noqa: FBT003
                 self._other.sendall(incoming)
                 return is_greeted
             _write(server, outgoing)

@@ -500,7 +500,7 @@ def with_flag_values(command: click.Command, context: click.Context, args: list[
         elif _BOOLEANS[text]:
             shown.append(name)
         elif flag.callback is _record_flag:
-            _record_flag(context, flag, value=False)
+            _record_flag(context, flag, _BOOLEANS[text])
         else:
             shown += flag.secondary_opts
     return shown

@@ -32,7 +32,15 @@ def measure_children(
     sums = _Sums(iteration, request, Page(ITEMS_MAX, meter))
     yield from walk.steps(sums.visit, has_history=True)
     sums.close(is_last=True)
-    total = ChildSize(request.prefix, True, *sums.total)
+    keys, live_bytes, old_revisions, history_bytes = sums.total
+    total = ChildSize(
+        request.prefix,
+        is_prefix=True,
+        keys=keys,
+        live_bytes=live_bytes,
+        old_revisions=old_revisions,
+        history_bytes=history_bytes,
+    )
     response = SizesResponse(
         header=iteration.header(),
         total=total,

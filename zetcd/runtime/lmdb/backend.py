@@ -214,7 +214,7 @@ class LmdbBackend:
 
     def sync(self) -> None:
         """Flush all pages to disk. This is called only during a clean shutdown."""
-        self._environment.sync(True)
+        self._environment.sync(True)  # noqa: FBT003
 
     def copy(self, directory: Path) -> None:
         """Write a compacted copy into an existing empty directory, without blocking other processes."""
@@ -240,7 +240,7 @@ class LmdbBackend:
                 return []
             pairs: list[Pair] = []
             total = 0
-            for pair in islice(cursor.iternext(True, True), pairs_max):
+            for pair in islice(cursor.iternext(keys=True, values=True), pairs_max):
                 pairs.append(pair)
                 total += len(pair[0]) + len(pair[1])
                 if total >= bytes_max:

@@ -107,7 +107,7 @@ class Spawner:
             near.close()
             _in_child(lambda: _Server(far, work, label).serve(parent))
         far.close()
-        near.setblocking(False)
+        near.setblocking(False)  # noqa: FBT003
         return cls(pid, near)
 
     def fileno(self) -> int:

@@ -144,7 +144,7 @@ async def _open_tcp(address: str, port: int) -> socket.socket:
     """Open a TCP connection to an address, or raise OSError."""
     family, target = socket_address(address, port)
     connection = socket.socket(family, socket.SOCK_STREAM)
-    connection.setblocking(False)
+    connection.setblocking(False)  # noqa: FBT003
     try:
         await asyncio.get_running_loop().sock_connect(connection, target)
     except BaseException:

@@ -128,7 +128,7 @@ class PeerRelay:
         urls = tuple(filter(is_secure, config.listen_peer_urls))
         self._listeners = bind_listeners(urls, is_shared=False, key="listen-peer-urls")
         self._tunnel_listener = socket.socket(fileno=socket.dup(self._tunnel.descriptor))
-        self._tunnel_listener.setblocking(False)
+        self._tunnel_listener.setblocking(False)  # noqa: FBT003
         self._backoff = ReconnectBackoff()
         self._names = NameCache()
         self._checks = PeerNames(self._names)
@@ -405,7 +405,7 @@ async def _accept_next(listener: socket.socket) -> socket.socket:
     while True:
         with suppress(BlockingIOError):
             accepted, _ = listener.accept()
-            accepted.setblocking(False)
+            accepted.setblocking(False)  # noqa: FBT003
             return accepted
         ready = asyncio.Event()
         loop.add_reader(listener, ready.set)
