@@ -25,7 +25,7 @@ def _without(statement: str, following: str, name: str, story: str) -> Mutant:
 LOG_BACKGROUND: Final = (
     _without(
         _AWAIT_NAME,
-        "        files, path, filled",
+        "        files = self._files",
         "spare created early",
         "a spare segment takes the name next.tmp, under which recovery would find the active segment",
     ),

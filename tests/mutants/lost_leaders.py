@@ -8,7 +8,7 @@ from tests.mutants.mutant import Edit, Mutant, NamedTests, Seeds
 
 _BATCHING: Final = "zetcd/gateway/batching.py"
 _MESSAGES: Final = "zetcd/gateway/node_messages.py"
-_NEW_TERM: Final = "            self._queues.proposals.leader_changed(info.term)\n"
+_NEW_TERM: Final = "        self._queues.record_leader(info)\n"
 _ADMIT_OLDER_TERM: Final = Edit(
     "zetcd/core/raft/raft.py",
     "if kind is ForwardProposal:",
@@ -26,7 +26,7 @@ LOST_LEADERS: Final = (
                 _MESSAGES,
                 _NEW_TERM,
                 _NEW_TERM
-                + "            self._queues.proposals.repeat_lost(ApplyReached(0, info.term), now)\n",
+                + "        self._queues.proposals.repeat_lost(ApplyReached(0, info.term), now)\n",
             ),
         ),
         _SEEDS,
@@ -34,7 +34,13 @@ LOST_LEADERS: Final = (
     Mutant(
         "write repeated after apply restarted",
         "a write whose result died with the apply actor is applied twice",
-        (Edit(_MESSAGES, 'self._fail_proposals("apply")', "pass"),),
+        (
+            Edit(
+                _BATCHING,
+                "        name = actor.name",
+                "            return\n        name = actor.name",
+            ),
+        ),
         _SEEDS,
     ),
     Mutant(

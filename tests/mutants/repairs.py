@@ -61,7 +61,13 @@ REPAIRS: Final = (
     Mutant(
         "repair: the vote before a gap counts",
         "a member votes again, because the batch with its last vote was skipped",
-        (Edit(_RECOVERY, "gap.reason, True, False", "gap.reason, True, True"),),
+        (
+            Edit(
+                _RECOVERY,
+                "True\n        self._knows_vote = False",
+                "True\n        self._knows_vote = True",
+            ),
+        ),
         NamedTests(
             ("tests/unit/runtime/files/test_log_recovery.py",),
             "takes damage to a vote that no later batch repeats",

@@ -25,8 +25,8 @@ WATCHES: Final = (
         (
             Edit(
                 "zetcd/gateway/watches/session.py",
-                "[::-1], []\n            self.is_confirmed = False\n",
-                "[::-1], []\n",
+                "self.arrived = []\n            self.is_confirmed = False\n",
+                "self.arrived = []\n",
             ),
         ),
         _TESTS,
