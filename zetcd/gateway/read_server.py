@@ -182,7 +182,7 @@ class ReadServer:
 
     def reached(self, index: Index) -> list[Pending]:
         """Record that ``index`` has been applied, and return the requests that were waiting for this notification."""
-        self._serving_state.record_applied(index)
+        self._serving_state.record_reached(index)
         waiting, told = [], []
         for wait in self._waits:
             if wait.index > index:

@@ -218,6 +218,11 @@ class ServingState:
         self._refresh_after_progress()
 
     def record_applied(self, index: Index) -> None:
+        """Record the store's applied index, and have all waiting requests checked again."""
+        self.record_reached(index)
+        self.refresh()
+
+    def record_reached(self, index: Index) -> None:
         """Record that the apply actor has reached ``index``."""
         self.needed_index = max(self.needed_index, index)
         if self.store_index != _NO_STORE:
