@@ -86,8 +86,9 @@ class WriteCheck:
         self._error = ""
         #: The time at which the ongoing write problem was first detected.
         self._detected_at = _NEVER
-        #: The cutover attempt that is pausing clients, and the time at which it was first detected.
+        #: The cutover attempt that is pausing clients.
         self._held_attempt = 0
+        #: The time at which that attempt was first detected.
         self._held_since = _NEVER
 
     def failed(self, pending: Pending, error: ZetcdError, now: float) -> None:

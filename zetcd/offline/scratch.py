@@ -50,7 +50,8 @@ def advise_on_full_disk(directory: Path, advice: str) -> Iterator[None]:
         failure = (
             disk_failure(error, directory / TABLES_NAME) if isinstance(error, lmdb.Error) else error
         )
-        cause = None if failure is None else failure.__cause__
+        # Compiled code records only the context of ``raise ... from``.
+        cause = None if failure is None else failure.__cause__ or failure.__context__
         if isinstance(cause, OSError) and is_out_of_space(cause):
             reason = os.strerror(cause.errno or errno.ENOSPC)
             raise DiskFailed(f"{reason} in {directory.parent}; {advice}") from cause

@@ -34,12 +34,6 @@ _PATH_COLUMN: Final = 7
 _CREDENTIALS: Final = struct.Struct("iII")
 
 
-class _Silence(str):
-    """The reason given for a node whose process exists. A fourth field would break programs that unpack a reply."""
-
-    __slots__ = ()
-
-
 class NodeReply(NamedTuple):
     """The result of querying one node."""
 
@@ -52,7 +46,13 @@ class NodeReply(NamedTuple):
     @property
     def is_silent(self) -> bool:
         """Whether the node's process exists, but did not respond."""
-        return isinstance(self.reason, _Silence)
+        return isinstance(self, _SilentReply)
+
+
+class _SilentReply(NodeReply):
+    """The result for a silent node. A fourth field would break the programs that unpack a reply."""
+
+    __slots__ = ()
 
 
 def query_status(
@@ -104,7 +104,7 @@ def _query_socket(name: str, path: Path, seconds: float, request: ControlRequest
         closing.callback(socket.close)
         socket.send(msgspec.json.encode(request))
         if not socket.poll(int(seconds * 1000)):
-            return NodeReply(name, None, _diagnose_timeout(path, seconds))
+            return _diagnose_timeout(name, path, seconds)
         response = socket.recv()
         is_periodic = request.archives_every > 0 or request.replicator is not None
         if is_periodic and not _kept_sockets and _kept_sockets.setdefault(path, socket) is socket:
@@ -133,7 +133,7 @@ def decode_status(response: bytes) -> NodeStatus:
     return msgspec.structs.replace(status, states=states)
 
 
-def _diagnose_timeout(path: Path, seconds: float) -> str:
+def _diagnose_timeout(name: str, path: Path, seconds: float) -> NodeReply:
     """Diagnose a timeout by checking whether a process is listening on the socket and what state it is in."""
     import psutil  # noqa: PLC0415 - as zmq above
 
@@ -148,16 +148,18 @@ def _diagnose_timeout(path: Path, seconds: float) -> str:
         state = psutil.Process(pid).status()
     except (BlockingIOError, psutil.Error):
         # Either the listen backlog is full or the process is in another container.
-        return _Silence(silent)
+        return _SilentReply(name, None, silent)
     except PermissionError:
-        return _no_permission(path)
+        return NodeReply(name, None, _no_permission(path))
     except OSError:
-        return f"not running: no process is listening on {path}"
+        return NodeReply(name, None, f"not running: no process is listening on {path}")
     if state == psutil.STATUS_STOPPED:
-        return _Silence(
-            f"paused by a signal: resume process {pid} and its descendants with kill -CONT"
+        return _SilentReply(
+            name,
+            None,
+            f"paused by a signal: resume process {pid} and its descendants with kill -CONT",
         )
-    return _Silence(f"{silent} (process {pid}: {state})")
+    return _SilentReply(name, None, f"{silent} (process {pid}: {state})")
 
 
 def _no_permission(path: Path) -> str:

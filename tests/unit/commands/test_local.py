@@ -25,7 +25,7 @@ from tests.waiting import wait_until
 from tests.wording import mentions
 from zetcd.commands.local import LocalOptions, prepare
 from zetcd.commands.local_view import LiveView, PlainView, WriteRates, cluster_table
-from zetcd.commands.status import local_configs
+from zetcd.commands.status import local_configs, to_json
 from zetcd.config import Config, load_config
 from zetcd.errors import ConfigError, ExitCode
 from zetcd.supervision.node_status import CONTROL_NAME, ActorStatus, NodeStatus
@@ -376,3 +376,5 @@ def test_a_node_is_down_only_if_nothing_listens(tmp_path, monkeypatch, capsys) -
         view.show([reply], 0.0)
     assert capsys.readouterr().out.splitlines()[1:] == ["a: no reply", "a: down"]
     assert list(cluster_table([busy], WriteRates(), 0.0).columns[1].cells) == ["no reply"]
+    assert busy._replace(reason="in other words").is_silent
+    assert busy.reason in to_json([busy])
