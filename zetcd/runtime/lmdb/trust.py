@@ -6,7 +6,7 @@ crashed, if it comes from a copy of the disk, or if the disk was unmounted befor
 records whether the LMDB file can be trusted:
 
     "clean"                The file was synced and closed, and is always trusted.
-    a `trust_token` token      The file was left open. It is trusted in the same boot, directory and mount, provided
+    a `trust_token`        The file was left open. It is trusted in the same boot, directory and mount, provided
                            that it can still be synced.
     "restore <index>"      The file is damaged, or lacks entries that the log no longer holds. It must be rebuilt
                            from a checkpoint at that index or above.
