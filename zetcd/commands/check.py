@@ -11,7 +11,7 @@ import click
 
 from zetcd.commands.json_option import json_option
 from zetcd.commands.progress_bars import ProgressBars
-from zetcd.errors import ConfigError, DataDirMismatch, ExitCode, MissingEncryptionKey
+from zetcd.errors import ConfigError, DataDirMismatch, DiskFailed, ExitCode, MissingEncryptionKey
 
 if TYPE_CHECKING:
     # At run time, these are imported lazily so that `zetcd --help` does not load LMDB or rich.
@@ -68,7 +68,7 @@ def check_command(
     except (DataDirMismatch, MissingEncryptionKey) as error:
         click.echo(f"cannot run the check: {error.detail}", err=True)
         sys.exit(error.exit_code)
-    except OSError as error:
+    except (OSError, DiskFailed) as error:
         click.echo(f"cannot run the check: {error}", err=True)
         sys.exit(ExitCode.FAILED)
     if is_json:

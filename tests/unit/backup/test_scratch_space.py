@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import random
 import subprocess
 import sys
 from contextlib import closing
@@ -11,6 +12,7 @@ import pytest
 
 from tests.unit.backup.archives import archive, archive_of, at
 from tests.unit.backup.history import History
+from tests.unit.offline.check.member_files import MemberFiles, entry
 from zetcd.backup.inspect import KeyRange, changes
 from zetcd.backup.points import RestoreTarget, find
 from zetcd.backup.restore import replay_to_point
@@ -82,15 +84,17 @@ def test_compacting_along_the_way_restores_the_same_store(tmp_path: Path) -> Non
     assert found[0] == found[1]
 
 
-def on_a_small_disk(directory: Path, size: str, line: str) -> subprocess.CompletedProcess[str]:
-    """Run a backup command in ``directory`` with a file system at ``small``, and then list what it left there."""
+def on_a_small_disk(
+    directory: Path, size: str, line: str, group: str = "backup"
+) -> subprocess.CompletedProcess[str]:
+    """Run a command in ``directory`` with a file system at ``small``, and then list what it left there."""
     (directory / "small").mkdir()
     script = (
         f'mount -t tmpfs -o size={size} none small || exit 77; "$@"; code=$?; ls small; exit $code'
     )
     command = ["unshare", "--mount", "sh", "-c", script, "sh", sys.executable, "-m", "zetcd"]
     done = subprocess.run(
-        [*command, "backup", *line.split()],
+        [*command, group, *line.split()],
         cwd=directory,
         capture_output=True,
         text=True,
@@ -129,3 +133,17 @@ def test_a_restore_that_lacks_space_advises_no_restart(place: Path, tmp_path: Pa
     assert done.returncode == ExitCode.DISK
     assert "small/d" in done.stderr
     assert "restart" not in done.stderr
+
+
+@pytest.mark.slow
+def test_a_check_that_lacks_space_for_its_replay_names_the_option(tmp_path: Path) -> None:
+    entries = [entry(1, PutRequest(b"k", random.Random(1).randbytes(500_000)))]
+    files = MemberFiles(tmp_path)
+    files.write_log(entries, commit=1)
+    files.write_store(entries)
+    done = on_a_small_disk(
+        tmp_path, "200k", f"--data-dir {files.paths.data_dir} --scratch small", "check"
+    )
+    assert done.returncode == ExitCode.FAILED
+    (error,) = done.stderr.splitlines()
+    assert "--scratch" in error
