@@ -77,8 +77,6 @@ class Placement:
 
     def copy_directory(self, copy_bytes: int) -> Path:
         """Return an unused directory path for a new copy of the store."""
-        # A copy that failed for lack of descriptors could not be removed at the time.
-        remove(self._sibling_path(_COPY_INFIX))
         self._copies_count += 1
         return self._sibling_path(_COPY_INFIX)
 
@@ -272,6 +270,7 @@ class MemoryPlacement(Placement):
             lmdb_trust.open_directory(self._disk, lmdb_trust.trust_token(self._disk))
 
     def copy_directory(self, copy_bytes: int) -> Path:
+        # A copy that failed for lack of descriptors could not be removed at the time.
         remove(self._copy)
         on_disk = super().copy_directory(copy_bytes)
         return self._copy if self.fits_copy(copy_bytes) else on_disk
