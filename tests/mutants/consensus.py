@@ -148,6 +148,13 @@ CONSENSUS: Final = (
                 "        return r.log.last_index\n",
             ),
         ),
+        NamedTests(
+            (
+                "tests/unit/core/raft/test_persistence.py",
+                "tests/unit/core/raft/test_replication.py",
+            ),
+            "takes a power loss while only one follower has synced an acknowledged entry",
+        ),
     ),
     Mutant(
         "follower acknowledges too early",
