@@ -239,7 +239,7 @@ class Follower:
         ):
             dropped = self._buffer.popleft()
             self._base = dropped.revision
-            self._bytes = self._bytes - dropped.memory
+            self._bytes -= dropped.memory
             if self._wants_sample:
                 self._sample = dropped.events
         while self._marks and self._marks[0][0] <= applied:
@@ -289,7 +289,7 @@ class Follower:
                 BufferedRevision(revision, events, leases, len(encode(events)), now)
             )
             self.end = revision
-            self._bytes = self._bytes + self._buffer[-1].memory
+            self._bytes += self._buffer[-1].memory
         self._mark(self.end, now)
         self._trim()
 

@@ -154,7 +154,7 @@ class RunningDigest:
             if following is not None:
                 self._resume_key = following
                 return
-            self._position = self._position + 1
+            self._position += 1
             self._resume_key = b""
 
     def _hash_rows(self, transaction: WriteTransaction, table: Table) -> bytes | None:

@@ -366,7 +366,7 @@ class Hub:
                 sent_bytes = sum(chunk.size for chunk in chunks[:sent])
                 self.victim_bytes -= sent_bytes
                 watcher.pending = chunks[sent:]
-                watcher.pending_bytes = watcher.pending_bytes - sent_bytes
+                watcher.pending_bytes -= sent_bytes
                 if sent:
                     watcher.pending_revision = chunks[sent - 1].revision + 1
                 return

@@ -225,7 +225,7 @@ class LargeRevisions:
             transfer.events.append(body)
             transfer.size += len(body)
         else:
-            transfer.part = transfer.part + 1
+            transfer.part += 1
             transfer.offset = 0
         if self._shared_bytes > 2 * _SHARED_BYTES_MAX:
             self._shared = {}

@@ -122,7 +122,7 @@ def read_range(
             part = _response(header, kvs[:sent], encoded_kvs[:sent], chunk)
             kvs = kvs[sent:]
             encoded_kvs = encoded_kvs[sent:]
-            count = count - sent
+            count -= sent
             size = response_bytes(kvs) + sum(map(len, encoded_kvs))
         held = chunks.cursor.held_bytes + size + _KEY_OBJECT_BYTES * count
         yield Slice(chunk.visited, part, is_last=False, held_bytes=held)
