@@ -301,7 +301,8 @@ class WatchActor(Actor):
             self._refused[delivery.gateway] = deque((delivery,))
 
     def _send(self, delivery: Delivery, address: Address) -> bool:
-        message = WatchDelivery(delivery.session_id, delivery.bodies, delivery.is_crowded)
+        is_crowded = self._hub.gateway(delivery.gateway).budget.is_crowded()
+        message = WatchDelivery(delivery.session_id, delivery.bodies, is_crowded)
         return self.mailbox.send(address, message)
 
 

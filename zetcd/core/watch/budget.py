@@ -40,13 +40,16 @@ class Budget:
     def level(self) -> int:
         return self.used_bytes * LEVELS // self.bytes_max if self.bytes_max else 0
 
+    def is_crowded(self) -> bool:
+        return self.level() >= CROWDED_LEVEL
+
     def small_bytes(self, sessions_count: int) -> int:
         """Return the size up to which a response is neither split nor held back because of other sessions."""
         return self.bytes_max // 4 // max(1, sessions_count)
 
     def share_bytes(self, sessions_count: int) -> int:
         """Return how much each session may leave unread. This reaches its minimum when half of the budget is used."""
-        if self.level() < CROWDED_LEVEL:
+        if not self.is_crowded():
             return sys.maxsize
         least = min(SHARE_BYTES_MIN, self.small_bytes(sessions_count))
         return max(least, (self.bytes_max // 2 - self.used_bytes) // 16)

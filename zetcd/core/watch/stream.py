@@ -13,7 +13,7 @@ from typing import TYPE_CHECKING, NamedTuple
 import msgspec
 
 from zetcd.common.scalars import Revision, WatchID
-from zetcd.core.watch.budget import CROWDED_LEVEL, LEVELS, Budget
+from zetcd.core.watch.budget import LEVELS, Budget
 from zetcd.core.watch.response import Chunk
 from zetcd.core.watch.watcher import Watcher
 from zetcd.messages.codec import encode
@@ -29,7 +29,6 @@ class Delivery(NamedTuple):
     gateway: int
     session_id: int
     bodies: tuple[tuple[int, bytes], ...]
-    is_crowded: bool = False
 
 
 class GatewayState:
@@ -140,8 +139,7 @@ class Session:
         outbox = self._outbox
         self._outbox = []
         self._open_bytes = 0
-        is_crowded = self.gateway.budget.level() >= CROWDED_LEVEL
-        return [Delivery(number, session_id, tuple(bodies), is_crowded) for bodies in outbox]
+        return [Delivery(number, session_id, tuple(bodies)) for bodies in outbox]
 
 
 class Stream:
