@@ -58,6 +58,11 @@ def test_operator_and_members_go_up_back_and_up_again(main, namespace, image, pr
         main.survive(client, f"to {version}", lambda: main.edit(version=version, image=members))
         assert versions_of(main) == {version}
 
+    def upgrade_and_roll_back():
+        change_members(__version__, image)
+        main.zetcdctl("downgrade", "enable", PREVIOUS_RELEASE.rpartition(".")[0])
+        change_members(PREVIOUS_RELEASE, previous.image)
+
     namespace.apply(archive_claim())
     install_operator(main, previous.charts, previous.image)
     main.create(
@@ -67,12 +72,12 @@ def test_operator_and_members_go_up_back_and_up_again(main, namespace, image, pr
     client = writer([*main.endpoints, main.service], main.tls())
     client.await_writes()
 
+    # The previous operator has to order a version that it does not know.
+    upgrade_and_roll_back()
+
     install_definitions(namespace.rig)
     change_operator(PROJECT / "charts", image)
-    change_members(__version__, image)
-
-    main.zetcdctl("downgrade", "enable", PREVIOUS_RELEASE.rpartition(".")[0])
-    change_members(PREVIOUS_RELEASE, previous.image)
+    upgrade_and_roll_back()
     change_operator(previous.charts, previous.image)
     old = main.uids()
     main.survive(
