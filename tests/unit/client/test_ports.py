@@ -10,6 +10,7 @@ import pytest
 import zmq
 
 from tests.certificates import Authority
+from tests.ports import free_port
 from tests.unit.client.listeners import HOST, stream, web, zeromq
 from zetcd.client.ports import PortService, advice, diagnose_endpoints, service_at
 
@@ -55,8 +56,7 @@ def test_a_port_with_tls(tmp_path: Path) -> None:
 
 
 def test_whoever_is_not_there_is_left_to_the_client() -> None:
-    with socket.create_server((HOST, 0)) as server:
-        port = server.getsockname()[1]
+    port = free_port()
     assert service_at(HOST, port) is PortService.UNKNOWN
     assert diagnose_endpoints([f"tcp://{HOST}:{port}"]) == ""
 

@@ -9,6 +9,7 @@ from pathlib import Path
 import pytest
 
 from tests.doubles.backend import MemoryBackend
+from tests.ports import free_port
 from tests.unit.offline.check.member_files import CLUSTER_ID, MEMBER_ID, MemberFiles, entry
 from tests.unit.offline.stopped_member import MEMBERS, files_of, log_of, members_of, refusal, whole
 from tests.wording import mentions
@@ -134,7 +135,7 @@ def test_a_member_that_was_removed_or_runs(tmp_path: Path) -> None:
 
 @pytest.mark.slow
 def test_members_that_could_serve_are_not_removed(tmp_path: Path) -> None:
-    with socket.create_server(("127.0.0.1", 0)) as server:
+    with socket.create_server(("127.0.0.1", free_port())) as server:
         url = f"http://127.0.0.1:{server.getsockname()[1]}"
         log = log_of(*MEMBERS[:2], Member(0xC3, "c", (url,)))
         files = files_of(tmp_path, log)

@@ -7,15 +7,14 @@ from pathlib import Path
 
 import pytest
 
+from tests.ports import free_port
 from tests.wording import mentions
 from zetcd.errors import ConfigError, PortInUse
 from zetcd.runtime.listening import check_listen_urls, listening_socket
 
 
 def test_a_free_port_may_be_listened_on_afterwards() -> None:
-    with socket.socket() as probe:
-        probe.bind(("127.0.0.1", 0))
-        port = probe.getsockname()[1]
+    port = free_port()
     check_listen_urls([("listen-peer-urls", f"tcp://127.0.0.1:{port}")])
     socket.create_server(("127.0.0.1", port)).close()
 
@@ -32,7 +31,7 @@ def test_a_port_in_use_is_named_after_the_patience_is_over() -> None:
 
 
 def test_a_port_that_becomes_free_is_taken() -> None:
-    server = socket.create_server(("127.0.0.1", 0))
+    server = socket.create_server(("127.0.0.1", free_port()))
     url = f"tcp://127.0.0.1:{server.getsockname()[1]}"
     check_listen_urls([("listen-peer-urls", url)], pause=lambda _seconds: server.close())
 

@@ -17,6 +17,7 @@ from pathlib import Path
 import pytest
 
 from tests.certificates import Authority
+from tests.ports import free_port
 from zetcd.client import AsyncClient, Client, ClientOptions
 from zetcd.client.grpc.transport import GrpcTransport
 from zetcd.client.web import TlsOptions
@@ -161,8 +162,7 @@ def test_a_client_is_told_to_renew_its_expired_certificate(authority: Authority)
 
 
 def test_nobody_listens_and_a_name_that_does_not_exist() -> None:
-    with socket.create_server((HOST, 0)) as server:
-        port = server.getsockname()[1]
+    port = free_port()
     for url, reason in (
         (f"http://{HOST}:{port}", "connection refused"),
         ("http://nobody.invalid:1", "name"),
