@@ -43,6 +43,11 @@ class Block(NamedTuple):
     script: str
 
 
+def edited(blocks: list[Block], old: str, new: str) -> list[Block]:
+    """Return the blocks with a text replaced in their commands and in the names of their machines."""
+    return [Block(each.where.replace(old, new), each.script.replace(old, new)) for each in blocks]
+
+
 def chapters(text: str) -> dict[str, list[Block]]:
     """Return the command blocks under each heading, in page order."""
     parts = _CHAPTER.split(text)

@@ -11,7 +11,7 @@ import pytest
 from playwright.sync_api import Page, expect
 
 from tests.console.browser import CHROMIUM, PATIENCE_MS, chromium, sign_in
-from tests.manual.blocks import Block, runbook_chapters
+from tests.manual.blocks import Block, edited, runbook_chapters
 from tests.manual.machines import Machine
 from tests.manual.site import BUCKET, Site
 from tests.manual.terminal import MEMBERS, advice, run_script, send_files
@@ -136,15 +136,19 @@ _BEFORE = {
     "Open the archive": export_the_credentials,
     "Undo a mistake": delete_the_greeting,
     "Replace a member": lose_the_fourth_member,
-    "Lost quorum": lose_two_machines,
+    "Force a new cluster by hand": lose_two_machines,
     "A full store": fill_the_store,
+}
+#: The changes to its commands that a chapter's text suggests.
+_EDITS = {
+    "Restore everything": ("secret && rm recovery", "secret --to-mark before-import && rm recovery")
 }
 #: Functions that check the result of a chapter.
 _AFTER = {
     "Restore everything": assert_restored,
     "Replace a member": lambda site: assert_members(site, (*MEMBERS, "node4")),
     "Remove a member": lambda site: assert_members(site, MEMBERS),
-    "Lost quorum": lambda site: assert_members(site, MEMBERS),
+    "Join new machines": lambda site: assert_members(site, MEMBERS),
 }
 _FIRST, *_ON_CALL = _TASKS
 _AT = [*_CHAPTERS].index("Add a member")
@@ -162,7 +166,7 @@ def run_step(site: Site, step: str) -> None:
             site.close_shells()
         if step in _BEFORE:
             _BEFORE[step](site)
-        site.type(blocks)
+        site.type(edited(blocks, *_EDITS[step]) if step in _EDITS else blocks)
         if step in _AFTER:
             _AFTER[step](site)
     check = f'zetcdctl get greeting --print-value-only; zetcdctl put after "{step}"'

@@ -12,6 +12,7 @@ import pytest
 
 from tests.integration.cluster import wait_until
 from tests.manual import setup_guide
+from tests.manual.blocks import edited, page_chapters
 from tests.manual.machines import HOME, deliver
 from tests.manual.procedures import PROFILE, bucket
 from tests.manual.setup_guide import CHAPTERS, set_clock
@@ -109,7 +110,8 @@ def test_a_lost_machine_is_replaced(site):
     site.new_machine("node3")
     # The new machine can be up before the others have noticed the loss.
     advice(site["node1"], "member-missing", "zetcd join join.secret --replace node3")
-    site.type(CHAPTERS["Replace a lost machine"])
+    _move_aside, *replace = page_chapters("operations.md")["Replace a member"]
+    site.type(edited(replace, "node4", "node3"))
     site.assert_healthy()
 
 
@@ -148,7 +150,8 @@ def test_all_machines_are_lost_and_restored(site):
         site.new_machine(name)
     for each in ("recovery.secret", "shop"):
         site["node1"].copy(vault.path(f"{HOME}/{each}"), f"{HOME}/{each}")
-    site.type(CHAPTERS["Restore the cluster"], bucket("three"))
+    _move_aside, _copy_secret, *restore = page_chapters("backups.md")["Restore everything"]
+    site.type(restore, bucket("three"))
     site.assert_healthy()
     assert site["node1"].run(f"{SHOP} get /shop/last --print-value-only") == "word\n"
 
