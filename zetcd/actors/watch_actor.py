@@ -134,7 +134,7 @@ class WatchActor(Actor):
         self._waiting: deque[tuple[Address, Message]] = deque()
         #: Deliveries that the mailbox could not accept. They must be sent before any new deliveries to the same
         #: gateway.
-        self._refused: dict[int, deque[Delivery]] = {}
+        self._refused: dict[int, deque[WatchDelivery]] = {}
         self._gateways: dict[int, Address] = {}
         #: The number of bytes that each gateway has not acknowledged yet. This is tracked here because ZeroMQ only
         #: limits the number of queued messages, not their size.
@@ -278,7 +278,7 @@ class WatchActor(Actor):
         """Tell the hub how much data it may send to each gateway in this event loop iteration."""
         options = self._options
         for number, address in self._gateways.items():
-            while (refused := self._refused.get(number)) and self._send(refused[0], address):
+            while (refused := self._refused.get(number)) and self.mailbox.send(address, refused[0]):
                 refused.popleft()
                 if not refused:
                     del self._refused[number]
@@ -294,16 +294,13 @@ class WatchActor(Actor):
     def _deliver(self, delivery: Delivery) -> None:
         size = sum([len(body) for _, body in delivery.bodies])
         self._unconsumed[delivery.gateway] = self._unconsumed.get(delivery.gateway, 0) + size
-        refused = self._refused.get(delivery.gateway)
-        if refused is not None:
-            refused.append(delivery)
-        elif not self._send(delivery, self._gateways[delivery.gateway]):
-            self._refused[delivery.gateway] = deque((delivery,))
-
-    def _send(self, delivery: Delivery, address: Address) -> bool:
         is_crowded = self._hub.gateway(delivery.gateway).budget.is_crowded()
         message = WatchDelivery(delivery.session_id, delivery.bodies, is_crowded)
-        return self.mailbox.send(address, message)
+        refused = self._refused.get(delivery.gateway)
+        if refused is not None:
+            refused.append(message)
+        elif not self.mailbox.send(self._gateways[delivery.gateway], message):
+            self._refused[delivery.gateway] = deque((message,))
 
 
 def build(setting: ActorContext) -> tuple[Actor, Sequence[Pollable]]:
