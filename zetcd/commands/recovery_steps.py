@@ -314,8 +314,8 @@ def _force(kept: Candidate, seen: Situation) -> Iterator[str]:
     yield from seen.service_step(f"On {kept.label}, start the member", "start")
     if len(seen.found.members) > 1:
         yield (
-            'Never start the other members with their old data. To add members, see "Lost quorum" in: zetcd manual '
-            "troubleshooting"
+            'Never start the other members with their old data. To add members, see "Join new machines" in: '
+            "zetcd manual troubleshooting"
         )
 
 
