@@ -54,6 +54,15 @@ class RepairingNode(SimulatedNode):
 
     # --- the supervisor ---------------------------------------------------------------------------
 
+    def start(self) -> None:
+        try:
+            super().start()
+        except OSError as reason:
+            if reason.errno != errno.ENFILE:
+                raise
+            # A real supervisor that cannot open its ledger waits, and then exits with a code that its unit restarts.
+            self.failed(SUPERVISOR, reason)
+
     def _start_supervisor(self) -> None:
         self.disk.before_call = None
         self._supervisor = self._mailbox(SUPERVISOR)

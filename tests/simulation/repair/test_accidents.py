@@ -31,6 +31,11 @@ def test_a_suspected_store_is_not_given_up_on_the_reports_of_stopped_members() -
         assert {"suspected store", "log kept"} <= run_accident(262).counts.keys()
 
 
+def test_a_member_that_boots_without_descriptors_starts_again() -> None:
+    with quiet_log():
+        assert "no descriptors" in run_accident(2048).counts
+
+
 def test_the_same_seed_gives_the_same_accident() -> None:
     with quiet_log():
         assert run_accident(3).digest == run_accident(3).digest
