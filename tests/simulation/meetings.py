@@ -23,7 +23,7 @@ from tests.simulation.invariants.durable_member import LOG_DIRECTORY, durable_lo
 from tests.simulation.invariants.invariant import Invariant, Invariants, Observed, require
 from tests.simulation.link import Link
 from tests.simulation.membership import addition
-from tests.simulation.network import Network
+from tests.simulation.network import LATE_SECONDS, Network
 from tests.simulation.node import SimulatedNode
 from tests.simulation.store import SimulatedStore, StoreSource, packed_tables, unpack_tables
 from tests.simulation.world import World
@@ -385,7 +385,8 @@ def a_disk_is_set_back_to_a_copy(world: World) -> None:
     kept = _keys(keeper)
     keeper.crash(is_power_loss=False)
     copied.crash(is_power_loss=True)
-    scene.wait(0.15)
+    # A late frame from the keeper would reveal that the copy is outdated, and the member would refuse to serve.
+    scene.wait(0.15 if is_known else max(LATE_SECONDS))
     copied.put_back(copy)
     copied.start()
     if is_known:

@@ -23,7 +23,7 @@ _PEER: Final = UnionDecoder(PeerMessage)
 #: The fraction of frames that are delayed long enough to arrive after an election, or after the receiving process has
 #: restarted.
 _LATE_SHARE: Final = 1 / 60
-_LATE_SECONDS: Final = (1.5, 8.0)
+LATE_SECONDS: Final = (1.5, 8.0)
 #: A callback that observes every outgoing Raft message before network faults are applied.
 Tap = Callable[[NodeID, PeerMessage], None]
 #: A callback that observes outgoing Raft messages until it returns True.
@@ -120,7 +120,7 @@ class Network:
             )
             self._arrive(frame, to)
 
-        self._world.after(self._late_rng.uniform(*_LATE_SECONDS), arrive)
+        self._world.after(self._late_rng.uniform(*LATE_SECONDS), arrive)
 
     def _arrive(self, frame: PeerFrame, to: NodeID) -> None:
         if self._is_reset(frame.sender, to) and self._close_rng.random() < 0.5:
