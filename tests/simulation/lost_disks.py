@@ -22,6 +22,19 @@ def is_whole(node: SimulatedNode) -> bool:
     return node.owes == 0 or log.first_index == 1
 
 
+def _may_gain_voter(
+    lost: SimulatedNode, nodes: Sequence[SimulatedNode], reference: Reference
+) -> bool:
+    """Return whether ``lost`` is one of two voters, and a promotion may still be on its way to the other's log."""
+    if lost.world.has_fixed_schedule:
+        return False
+    conf = reference.conf_states[1]
+    is_requested = any(
+        node.is_promotion_requested for node in nodes if node.node_id in conf.learners
+    )
+    return is_requested and len(conf.voters) == 2 and lost.node_id in conf.voters
+
+
 def can_spare(lost: SimulatedNode, nodes: Sequence[SimulatedNode], reference: Reference) -> bool:
     """Return whether the cluster is required to recover if ``lost`` is restarted with an empty disk."""
     if not lost.is_wanted:
@@ -40,7 +53,7 @@ def can_spare(lost: SimulatedNode, nodes: Sequence[SimulatedNode], reference: Re
         elif len(conf.voters) == 2:
             # Each of two voters has every committed entry, except for any that were committed through a third member
             # that has since been removed. The remaining voter can lead alone only if no other member could have joined.
-            if reference.has_open_change:
+            if reference.has_open_change or _may_gain_voter(lost, nodes, reference):
                 return False
             needed = 1
             counting = [

@@ -128,7 +128,9 @@ class Membership:
                 node for node in learners if is_whole(node) and not durable_log(node).is_recovering
             ]
         if draw < 0.8 and learners:
-            return addition(ConfChangeType.ADD_NODE, self._rng.choice(learners))
+            learner = self._rng.choice(learners)
+            learner.is_promotion_requested = True
+            return addition(ConfChangeType.ADD_NODE, learner)
         if len(conf.voters) > 2 or (conf.voters and self._rng.random() < 0.2):
             removed = self._rng.choice(conf.voters)
             if self._world.is_mild or self._can_do_without(removed):

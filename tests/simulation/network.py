@@ -47,8 +47,8 @@ class Network:
             (sender, to): Link() for sender in self.node_ids for to in self.node_ids if sender != to
         }
         self._ends: dict[NodeID, SimulatedLinks] = {}
-        #: Whether connections can close. Regressions and mutants rely on the schedules of the lower seeds.
-        self.has_connections = world.seed > 2000
+        #: Whether connections can close.
+        self.has_connections = not world.has_fixed_schedule
         self._close_rng = world.rng("closed connections")
         self._closed_counts: Counter[tuple[NodeID, NodeID]] = Counter()
         self._closed_until: dict[tuple[NodeID, NodeID], float] = {}

@@ -170,6 +170,8 @@ class SimulatedNode:
         self._is_founder = is_founder
         #: Whether the node has ever restarted with some or all of its data missing.
         self.has_lost_disk = False
+        #: Whether the administrator has asked to make this node a voter.
+        self.is_promotion_requested = False
         #: If the node lost entries or a checkpoint but still counts toward the quorum, the last index that it had
         #: before the loss. Otherwise 0.
         self.owes: Index = 0

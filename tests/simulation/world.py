@@ -36,6 +36,8 @@ class World(ExitStack):
     ) -> None:
         super().__init__()
         self.seed = seed
+        #: Whether regressions and mutants rely on this seed, so that its choice of faults must not change.
+        self.has_fixed_schedule = seed <= 2000
         #: Whether logs prepare, name and delete their segments in the background, as they do in production.
         self.has_log_background = seed >= FIRST_BACKGROUND_SEED and not is_mild
         #: In a mild run, clocks do not drift, frames have no extreme delays, all nodes know each other's addresses, and
