@@ -512,6 +512,11 @@ bench-sweep: $(if $(filter fsync,$(SWEEP)),check-compiler) $(VENV)/.bench-stamp 
 	$(PREFER_COMPILED)
 	exec $(RUN_BENCH) $(SWEEP_KIND) $(filter-out fsync,$(SWEEP))
 
+.PHONY: bench-release
+bench-release: $(VENV)/.bench-stamp $(BUILD) ## measure and publish every figure of the README and performance.md, as root; takes an hour, and resumes if run again (PARTS="sweep fsync")
+	@$(NEED_APISERVER)
+	exec $(RUN_BENCH) release --program "$(APISERVER)" $(PARTS)
+
 .PHONY: bench-production
 bench-production: $(VENV)/.bench-stamp ## compare with etcd on busy cores, long lists and, as root, suddenly slow disks; takes ten minutes (PARTS="one lists" ROUNDS=1)
 	@$(PREFER_COMPILED)

@@ -101,7 +101,7 @@ def _curve(arguments: argparse.Namespace) -> int:
 
 
 def _sweep(arguments: argparse.Namespace) -> int:
-    part = OVERVIEW if sweep_command.is_overview(arguments) else "sweep"
+    part = OVERVIEW if arguments.cases == [OVERVIEW] else "sweep"
     return _measure(arguments, part, sweep_command.work_of(arguments))
 
 

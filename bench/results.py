@@ -7,7 +7,7 @@ from typing import Any, NamedTuple
 import msgspec
 
 from bench.histogram import Buckets
-from bench.sweep.cases import KILL, Case
+from bench.sweep.cases import Case
 
 
 class Report(msgspec.Struct, frozen=True):
@@ -134,8 +134,8 @@ class SweepSetup(NamedTuple):
     keys: int = 0
     rate: float = 0.0
     clients: int = 0
-    #: Whether the results belong in the README.
-    is_overview: bool = False
+    #: Whether the load had to leave a third of the CPU idle.
+    is_light: bool = False
 
 
 class SweepPoint(msgspec.Struct, frozen=True):
@@ -162,11 +162,13 @@ class SweepPoint(msgspec.Struct, frozen=True):
     new_checkpoints: int = 0
     #: The share of the machine's CPU time that nothing used during the fault, or None if it was not measured.
     idle_share: float | None = None
+    #: The time from a kill until a later put succeeded, or None in other cases.
+    pause_seconds: float | None = None
 
     @property
     def failed_calls(self) -> int:
-        """Return the number of failed calls, without those of a client whose only member was killed."""
-        return sum(self.calls.failed[1:] if self.case.fault == KILL else self.calls.failed)
+        """Return the number of failed calls of all clients."""
+        return sum(self.calls.failed)
 
     @property
     def elections(self) -> int:

@@ -31,7 +31,7 @@ from rich.table import Table
 
 from bench import tls
 from bench.guard import interruptible, only_one
-from bench.report.manual import for_both, markdown
+from bench.report.markdown import for_both, markdown
 from bench.report.publishing import save_table
 from bench.session import ETCD, ZETCD, Options, order_of, start_cluster
 from bench.systems import Cluster

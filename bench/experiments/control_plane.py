@@ -22,7 +22,7 @@ from rich.table import Table
 
 from bench import builds, tls
 from bench.guard import Refused, interruptible, only_one
-from bench.report.manual import Row, markdown, markdown_rows
+from bench.report.markdown import Row, markdown, markdown_rows
 from bench.report.publishing import directory_of, save_blocks
 from bench.report.tables import NOTHING
 from bench.session import ETCD, ZETCD, Options, start_cluster
@@ -140,7 +140,7 @@ def overview_row(runs: list[Run]) -> str:
         return ""
     cells = (f"{passed[each]:,}" if passed[each] else "none" for each in (ETCD, ZETCD))
     label = "Longest tested disk delay that Kubernetes survives, ms"
-    return markdown_rows([(label, "1 member, pod churn", *cells)])
+    return markdown_rows([(label, "a single member's apiserver", *cells)])
 
 
 def arguments() -> argparse.Namespace:

@@ -27,7 +27,7 @@ from bench import tls
 from bench.guard import Directory, interruptible, only_one
 from bench.large_calls import Api
 from bench.peers.build import build_program
-from bench.report.manual import markdown
+from bench.report.markdown import markdown
 from bench.report.publishing import save_table
 from bench.systems.cluster import MEMBERS, Cluster, ClusterLate
 from bench.systems.member import MemberPlan, founder_flags

@@ -18,7 +18,7 @@ from bench.guard import interruptible
 from bench.large_store.member import System
 from bench.large_store.steps import Plan, Run, Sizes, Times, churn
 from bench.peers.build import build_program
-from bench.report.manual import for_both, markdown
+from bench.report.markdown import for_both, markdown
 from bench.report.publishing import save_table
 from bench.report.tables import number
 from bench.systems.device import device_missing

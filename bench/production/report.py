@@ -9,7 +9,7 @@ from statistics import median
 from bench.production import parts
 from bench.production.parts import Figures, Plan, Row
 from bench.report.curve import SYSTEMS
-from bench.report.manual import markdown, markdown_rows
+from bench.report.markdown import markdown, markdown_rows
 from bench.report.tables import NOTHING, number, ratio
 from bench.session import ETCD, ZETCD
 from bench.summary import Spread
@@ -66,4 +66,4 @@ def blocks_of(part: str, rounds: Rounds, plan: Plan) -> dict[str, str]:
 
 def _overview_rows(cells: Mapping[Row, Sequence[str]]) -> Iterator[tuple[str, ...]]:
     if parts.MEMORY in cells:
-        yield ("Memory, MB", "1 member, small store", *cells[parts.MEMORY])
+        yield ("Memory of one small member, MB", "none", *cells[parts.MEMORY])

@@ -66,7 +66,11 @@ def _conditions(session: Session) -> str:
     seconds = session.measurements[0].report.seconds
     build = "" if "compiled" in session.versions.get(ZETCD, "").split() else "; uncompiled"
     disturbed = sum(bool(each.disturbances) for each in session.measurements)
-    noise = f"; noise in {disturbed} of {len(session.measurements)} runs" if disturbed else ""
+    noise = (
+        f"; the machine was noisy in {disturbed} of {len(session.measurements)} runs"
+        if disturbed
+        else ""
+    )
     return (
         f"3 members and {PUTS.clients} clients on {session.machine.get('cores', '?')} shared cores; "
         f"256-byte values; at least {seconds:.3g} s per run{build}{noise}; † limited by CPU"

@@ -51,7 +51,7 @@ def write_plots(session: Session, directory: Path) -> dict[str, Path]:
     if rates_of(session):
         panel = _write_panel(fsync_panel(session), directory / "fsync")
         return {"Throughput against fsync latency": panel}
-    if session.sweep_setup.is_overview and (stalled := _first_stall(session)):
+    if session.sweep_setup.is_light and (stalled := _first_stall(session)):
         panel = _write_panel(stall_panel(session, stalled), directory / OVERVIEW)
         return {"A stall": panel}
     return _write_others(session, directory)

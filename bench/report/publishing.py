@@ -8,6 +8,7 @@ the rows of the README's table.
 
 from __future__ import annotations
 
+import os
 import re
 import shlex
 import shutil
@@ -25,14 +26,16 @@ from bench.results import Session
 
 #: The output directory, which is ignored by git. `publish` copies the files worth keeping to bench/results.
 RESULTS_DIR = ROOT / "bench-results"
+#: The environment variable that names the directory of a run, which can then span several days.
+RUN_VARIABLE = "ZETCD_BENCH_RUN"
 SUMMARY = "summary.json"
 NOT_MEASURED = "The published run did not measure this."
 _PUBLISHED = "bench/results"
 _DOCUMENTS = ("README.md", "docs/performance.md")
 #: The plots used in the documentation, keyed by the part of the benchmark that produces them.
-_PLOTS = {"curve": ("curve.svg",), "sweep": ("slow-disk.svg", "stall.svg")}
+_PLOTS = {"curve": ("curve.svg",)}
 #: The panels of the README's picture, from the top, keyed by part. They are kept so that one can be measured again.
-_PANELS = {"fsync": "fsync.svg", "overview": "overview.svg"}
+_PANELS = {"fsync": "fsync.svg", "sweep": "overview.svg"}
 _PICTURE = "docs/images/overview.svg"
 #: Matches the header of a table.
 _HEADER = re.compile(r"^\|.*(?=\n\| --)", re.MULTILINE)
@@ -58,15 +61,15 @@ class Summary(msgspec.Struct, frozen=True):
         return self.conditions.partition("compared zetcd ")[2].partition(" ")[0]
 
     def block(self, name: str) -> str:
-        """Return a block, with the release in each of the README's rows or in the header of a table."""
-        if name.startswith("overview"):
-            return "\n".join(f"{row} {self.release} |" for row in self.blocks[name])
+        """Return a block, with the release in the header of each table."""
         text, named = "\n".join(self.blocks[name]), f"zetcd {self.release}"
         return _HEADER.sub(lambda header: header[0].replace("zetcd", named), text)
 
 
 def directory_of(part: str) -> Path:
-    """Return the default directory for one part of today's run."""
+    """Return the default directory for one part of a run."""
+    if run := os.environ.get(RUN_VARIABLE):
+        return Path(run) / part
     return RESULTS_DIR / f"{datetime.now(UTC):%Y-%m-%d}-{name_of_machine()}" / part
 
 
@@ -117,6 +120,11 @@ def _summaries(directory: Path) -> dict[str, Summary]:
     }
 
 
+def measured_parts(directory: Path) -> list[str]:
+    """Return the parts of a run that have results to publish."""
+    return [name for name, summary in _summaries(directory).items() if summary.blocks]
+
+
 def publish(directory: Path, root: Path) -> list[Path]:
     """Publish the run in ``directory`` to the repository at ``root``, and return the paths written.
 
@@ -126,7 +134,7 @@ def publish(directory: Path, root: Path) -> list[Path]:
     Raises:
         ValueError: there are no results, or a document has no markers for them.
     """
-    names = [name for name, summary in _summaries(directory).items() if summary.blocks]
+    names = measured_parts(directory)
     if not names:
         raise ValueError(
             f"no results in {directory}: expected {SUMMARY} in a directory such as curve/ or sweep/; "
@@ -163,9 +171,6 @@ def _keep_plot(plot: Path, target: Path) -> list[Path]:
 def documents(root: Path) -> dict[Path, str]:
     """Return the text of each document with the published results inserted, and that of the README's picture."""
     summaries = _summaries(root / _PUBLISHED)
-    if sweep := summaries.get("sweep"):
-        # Up to 0.8.0, the saturating sweep also wrote rows for the README.
-        sweep.blocks.pop("overview", None)
     parts = summaries.values()
     blocks = {name: part.block(name) for part in parts for name in part.blocks}
     for name in sorted(each for each in blocks if "/" in each):
@@ -190,9 +195,10 @@ def _caption(parts: Iterable[Summary]) -> str:
 
 
 def _overview(parts: Iterable[Summary], rows: str) -> str:
-    """Join the rows of several parts under one header, which names their machines."""
-    machines = _machines(p for p in parts if any(name.startswith("overview") for name in p.blocks))
-    header = f"| On {machines} | Load | etcd | zetcd | Release |\n| --- | --- | --: | --: | --- |\n"
+    """Join the rows of several parts under one header, which names their machines and releases."""
+    shown = [part for part in parts if any(name.startswith("overview") for name in part.blocks)]
+    releases = " or ".join(sorted({part.release for part in shown}))
+    header = f"| On {_machines(shown)} | Clients counted | etcd | zetcd {releases} |\n| --- | --- | --: | --: |\n"
     return header + rows.replace("\n\n", "\n") if rows else NOT_MEASURED
 
 

@@ -7,7 +7,7 @@ from collections.abc import Callable, Iterable, Mapping, Sequence
 from bench.report.tables import NOTHING, Table, number
 from bench.results import Session, SweepPoint
 from bench.sweep.calls import DEADLINE_SECONDS, GRACE_SECONDS
-from bench.sweep.cases import HEALTHY, KILL, SINGLE, Case
+from bench.sweep.cases import HEALTHY, KILL, SATURATED, SATURATION_FACTOR, SINGLE, Case
 
 DISKS = {
     "leader": "the leader's disk",
@@ -22,6 +22,7 @@ VARIANTS = {
     "flush": ", with slow flushes",
     "restart": ", with a restart",
     "idle": ", idle",
+    SATURATED: f", saturated by {SATURATION_FACTOR} times the load",
 }
 _UNITS = {"ms": "ms", "iops": "IOPS", "MBps": "MB/s"}
 _Columns = Mapping[str, Callable[[SweepPoint], object]]
@@ -49,6 +50,7 @@ def _restart(part: int) -> Callable[[SweepPoint], str]:
 _SPEED: _Columns = {
     **{n: latency_cell(n) for n in ("put p50", "put p99", "get p50", "get p99", "member 0 p99")},
     "puts/s": lambda point: number(point.puts_per_second),
+    "pause, s": lambda point: number(point.pause_seconds),
 }
 _FAILURES: _Columns = {
     "at 0, 1, 2": lambda point: ", ".join(map(str, point.calls.failed[:-1])),

@@ -128,6 +128,18 @@ def sums_of(calls: Sequence[Call], began: float, seconds: float) -> Calls:
     )
 
 
+def first_put_after(calls: Sequence[Call], began: float) -> float:
+    """Return the earliest time at which a put that was due after ``began`` succeeded.
+
+    Raises:
+        DriverFailed: no such put succeeded.
+    """
+    later = [each for each in calls if each.kind == "put" and each.due >= began and not each.error]
+    if not later:
+        raise DriverFailed("no put succeeded after the fault began")
+    return min(each.due + each.seconds for each in later)
+
+
 def timeline_of(calls: Sequence[Call], began: float) -> tuple[Second, ...]:
     """Return the results for each complete second, grouping calls by the time they were due."""
     by_second = defaultdict(list)

@@ -11,11 +11,16 @@ HEALTHY = "healthy"
 KILL = "kill"
 #: The group of cases that the README shows.
 OVERVIEW = "overview"
+#: The group of cases that performance.md shows, which includes the README's.
+PUBLISHED = "published"
+#: The variant that multiplies the request rate, and its factor.
+SATURATED = "saturated"
+SATURATION_FACTOR = 5
 #: Selects a cluster of one member instead of three.
 SINGLE = "single"
 #: What a case can add to its fault: another program on the disk, cache flushes that take as long as a request, a
-#: restart during the fault, or the absence of clients.
-VARIANTS = ("neighbour", "flush", "restart", "idle")
+#: restart during the fault, the absence of clients, or a higher request rate.
+VARIANTS = ("neighbour", "flush", "restart", "idle", SATURATED)
 #: With one sync at a time, the median put waits for half of the previous sync and for all of its own.
 _SYNCS_PER_PUT = 1.5
 #: The number of members that a fault affects, starting from member 0.
@@ -32,10 +37,9 @@ GROUPS = {
     "long-stall": "follower:stall:600",
     "majority": "two:stall all:stall",
     "iops": "all:3000iops all:500iops all:100iops",
-    OVERVIEW: "healthy:60 all:100ms:60 leader:stall:60 leader:kill:10",
-    # The cases of performance.md.
-    "published": "healthy:60 leader:10ms leader:100ms leader:1000ms all:10ms all:100ms:60 all:1000ms "
-    "all:10ms+neighbour all:100ms+neighbour iops leader:stall:60 single",
+    OVERVIEW: "healthy:60 all:100iops:60 all:100ms:60 leader:stall:60 leader:kill:10",
+    PUBLISHED: "healthy iops leader:100ms leader:1000ms all:10ms all:100ms all:1000ms leader:stall:60 leader:kill:10 "
+    "single:healthy single:100ms single:100ms+flush healthy+saturated",
     "targets": "one-disk long-stall leader:stall@zetcd-disk majority iops",
 }
 DEFAULT = ("delays", "iops", "leader:stall")
@@ -89,7 +93,7 @@ class Case(NamedTuple):
     @property
     def is_delay(self) -> bool:
         """Whether this case appears in the plots of performance versus disk latency."""
-        return self.fault in (HEALTHY, "ms") and self.variant != "idle"
+        return self.fault in (HEALTHY, "ms") and self.variant not in ("idle", SATURATED)
 
     def __str__(self) -> str:
         """Return the case's command-line name."""

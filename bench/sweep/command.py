@@ -10,14 +10,14 @@ from pathlib import Path
 from bench import builds
 from bench.results import Session
 from bench.session import ETCD, ZETCD, Options
-from bench.sweep.cases import DEFAULT, GROUPS, OVERVIEW, cases_by_system
+from bench.sweep.cases import DEFAULT, GROUPS, OVERVIEW, PUBLISHED, cases_by_system
 from bench.sweep.rig import ON_DISK, STORES_DIR, Setup, filled
 from bench.sweep.run import SweepPlan, run_sweep
 from bench.systems.device import FILE_SYSTEMS
 
 _RATE = 500.0
 #: This load leaves a third of two small cores idle.
-_OVERVIEW_RATE = 100.0
+_LIGHT_RATE = 100.0
 
 
 def add_arguments(parser: argparse.ArgumentParser) -> None:
@@ -32,7 +32,7 @@ def add_arguments(parser: argparse.ArgumentParser) -> None:
     )
     add("--stall-seconds", type=float, default=60.0, help="how long a stall, freeze or kill lasts")
     add("--keys", type=int, default=150_000, help="values like pods in the store")
-    rates = f"default: {_RATE:g}, or {_OVERVIEW_RATE:g} for {OVERVIEW}"
+    rates = f"default: {_RATE:g}, or {_LIGHT_RATE:g} for {OVERVIEW} or {PUBLISHED}"
     add("--rate", type=float, help=f"independent calls a second; {rates}")
     add("--clients", type=int, default=100, help="closed loops that measure the throughput")
     add("--file-system", choices=FILE_SYSTEMS, default=FILE_SYSTEMS[0])
@@ -42,9 +42,9 @@ def add_arguments(parser: argparse.ArgumentParser) -> None:
     parser.set_defaults(systems=f"{ETCD},{ZETCD}")
 
 
-def is_overview(arguments: argparse.Namespace) -> bool:
-    """Return whether the arguments select exactly the README's cases."""
-    return arguments.cases == [OVERVIEW]
+def is_light(arguments: argparse.Namespace) -> bool:
+    """Return whether the arguments select only a group that runs at the light load."""
+    return arguments.cases in ([OVERVIEW], [PUBLISHED])
 
 
 def work_of(arguments: argparse.Namespace) -> Callable[[Session, Options], None]:
@@ -54,7 +54,7 @@ def work_of(arguments: argparse.Namespace) -> Callable[[Session, Options], None]
         ValueError: an argument is invalid.
     """
     if arguments.rate is None:
-        arguments.rate = _OVERVIEW_RATE if is_overview(arguments) else _RATE
+        arguments.rate = _LIGHT_RATE if is_light(arguments) else _RATE
     for name in ("seconds", "stall_seconds", "keys", "rate", "clients"):
         if not (value := getattr(arguments, name)) > 0:
             raise ValueError(f"--{name.replace('_', '-')} is {value}; it must be above 0")
@@ -75,9 +75,7 @@ def work_of(arguments: argparse.Namespace) -> Callable[[Session, Options], None]
                 for case in own:
                     filled(system, replace(setup, members=case.members), options)
         else:
-            plan = SweepPlan(
-                cases, setup, arguments.rate, arguments.clients, is_overview(arguments)
-            )
+            plan = SweepPlan(cases, setup, arguments.rate, arguments.clients, is_light(arguments))
             run_sweep(session, plan, options)
 
     return work

@@ -17,8 +17,8 @@ from bench.memory import memory_of
 from bench.results import Session, SweepPoint, SweepSetup
 from bench.session import ETCD, ZETCD, Options, noting_failures, run_rounds
 from bench.summary import instrument_costs
-from bench.sweep.calls import DEADLINE_SECONDS, load, sums_of, timeline_of
-from bench.sweep.cases import HEALTHY, KILL, Case
+from bench.sweep.calls import DEADLINE_SECONDS, first_put_after, load, sums_of, timeline_of
+from bench.sweep.cases import HEALTHY, KILL, SATURATED, SATURATION_FACTOR, Case
 from bench.sweep.rig import Rig, Setup, started
 from bench.systems.device import device_missing
 from bench.systems.slow_disk import require_slow_disks
@@ -33,11 +33,9 @@ _MARGIN_SECONDS = 5.0
 _DELAYS_PER_LOAD = 10
 #: How long an idle case waits for the leases and the background work of the previous load to end.
 _QUIET_SECONDS = 15.0
-_OVERVIEW_IDLE_MIN = 1 / 3
-_KILL_NOTE = (
-    "for a kill, the tables include the calls, leases and watch of the client that knows only the killed member; "
-    "the total of failed calls does not"
-)
+_LIGHT_IDLE_MIN = 1 / 3
+#: How often a light sweep repeats a kill, because election timeouts are random.
+_KILLS = 5
 
 
 @dataclass(frozen=True)
@@ -50,8 +48,8 @@ class SweepPlan:
     rate: float
     #: Number of closed-loop clients used to measure throughput.
     clients: int
-    #: Whether this sweep produces the README's results instead of the tables in performance.md.
-    is_overview: bool = False
+    #: Whether the load must leave a third of the CPU idle, as it must for published results.
+    is_light: bool = False
 
 
 def run_sweep(session: Session, plan: SweepPlan, options: Options) -> None:
@@ -61,11 +59,11 @@ def run_sweep(session: Session, plan: SweepPlan, options: Options) -> None:
         Refused: disks cannot be slowed down on this machine.
     """
     if missing := device_missing():
-        if plan.is_overview:
-            raise Refused(f"the overview stalls a block device, but {missing}")
+        if plan.is_light:
+            raise Refused(f"this sweep stalls a block device, but {missing}")
         plan = _with_delayed_syncs(session, plan, options, missing)
     session.sweep_setup = SweepSetup(
-        plan.setup.file_system, plan.setup.keys, plan.rate, plan.clients, plan.is_overview
+        plan.setup.file_system, plan.setup.keys, plan.rate, plan.clients, plan.is_light
     )
     for system, cases in plan.cases.items():
         if system in session.absent:
@@ -74,19 +72,19 @@ def run_sweep(session: Session, plan: SweepPlan, options: Options) -> None:
             sized = replace(plan, setup=replace(plan.setup, members=members))
             with noting_failures(session, options, system):
                 _run_system(session, system, sized, options)
-    if any(point.case.fault == KILL for point in session.sweep):
-        session.notes.append(_KILL_NOTE)
-    if plan.is_overview:
+    if plan.is_light:
         session.failures += overloads(session.sweep)
 
 
 def overloads(points: Sequence[SweepPoint]) -> list[str]:
     """Describe each point whose latency would show the queue for the CPU rather than the disks."""
     return [
-        f"{point.case}, {point.system}: {point.idle_share:.0%} of the CPU was idle, but the README needs a third; "
+        f"{point.case}, {point.system}: {point.idle_share:.0%} of the CPU was idle, but this sweep needs a third; "
         "stop other programs, or lower --rate"
         for point in points
-        if point.case.is_delay and point.idle_share < _OVERVIEW_IDLE_MIN
+        if not point.case.is_outage
+        and point.case.variant != SATURATED
+        and point.idle_share < _LIGHT_IDLE_MIN
     ]
 
 
@@ -120,6 +118,8 @@ def distortions(session: Session) -> list[str]:
 
 def _run_system(session: Session, system: str, plan: SweepPlan, options: Options) -> None:
     cases = [each for each in plan.cases[system] if each.members == plan.setup.members]
+    if plan.is_light:
+        cases = [each for each in cases for _ in range(_KILLS if each.fault == KILL else 1)]
     if _is_late(session, options, system):
         return
     with started(system, plan.setup, options, max(each.seconds for each in cases)) as rig:
@@ -142,7 +142,7 @@ def _run_case(rig: Rig, case: Case, number: int, plan: SweepPlan, options: Optio
     if case.variant == "idle":
         return _measure_idle(rig, case)
     point = _measure(rig, case, number, plan, options)
-    if plan.is_overview:
+    if plan.is_light:
         # The remaining measurements would leave background work for the next case.
         return point
     if not case.is_outage:
@@ -165,10 +165,12 @@ def _is_late(session: Session, options: Options, what: str) -> bool:
 def _measure(rig: Rig, case: Case, number: int, plan: SweepPlan, options: Options) -> SweepPoint:
     cluster, old_files = rig.cluster, rig.files()
     margin = min(_MARGIN_SECONDS, case.seconds) if case.is_outage else options.warmup_seconds
+    rate = plan.rate * (SATURATION_FACTOR if case.variant == SATURATED else 1)
     # A slow disk remains slow until the last request has finished. An outage ends while the load is still running, so
     # that the recovery is measured too.
-    with ExitStack() as fault, load(cluster.endpoints, plan.setup.keys, plan.rate, number) as seen:
+    with ExitStack() as fault, load(cluster.endpoints, plan.setup.keys, rate, number) as seen:
         time.sleep(margin)
+        struck = time.time()
         fault.enter_context(rig.fault(case))
         began, before, idle = time.time(), rig.usage(), IdleMeter()
         time.sleep(case.seconds)
@@ -193,6 +195,7 @@ def _measure(rig: Rig, case: Case, number: int, plan: SweepPlan, options: Option
         new_checkpoints=new_files[".snap"] + new_files[".checkpoint"],
         timeline=timeline_of(seen.calls, began) if case.is_outage else (),
         idle_share=idle_share,
+        pause_seconds=first_put_after(seen.calls, began) - struck if case.fault == KILL else None,
     )
 
 
@@ -238,4 +241,5 @@ def _told(point: SweepPoint, elapsed: float) -> str:
     return (
         f"{elapsed:5.0f} s  {point.case!s:<24}p99 {point.calls.latency_ms['p99'] or 0:7.1f} ms, "
         f"{point.failed_calls} calls failed, {point.elections} elections, {point.leases_lost} leases lost"
+        + ("" if point.idle_share is None else f", {point.idle_share:.0%} idle")
     )

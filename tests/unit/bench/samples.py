@@ -66,13 +66,16 @@ def session() -> Session:
     return made
 
 
-def overview(idle_share=0.5):
-    """Return the README's sweep, in which only the client of etcd's member 0 has a failed call."""
-    made = Session("", "", sweep_setup=SweepSetup("ext4", 1000, 100, 100, is_overview=True))
-    for system, cases in cases_by_system(["overview"], ["zetcd", "etcd"], 6, 6).items():
+def published(idle_share=0.5):
+    """Return the published sweep with three kills. In an outage, the client of etcd's member 0 has a failed call."""
+    made = Session("", "", sweep_setup=SweepSetup("ext4", 1000, 100, 100, is_light=True))
+    for system, cases in cases_by_system(["published"], ["zetcd", "etcd"], 6, 6).items():
         for case in cases:
             point = sweep_point(system, case, fails=system == "etcd" and case.is_outage)
-            made.sweep.append(msgspec.structs.replace(point, idle_share=idle_share))
+            made.sweep += [
+                msgspec.structs.replace(point, idle_share=idle_share, pause_seconds=pause)
+                for pause in ((0.9, 0.1, 0.2) if case.fault == "kill" else (None,))
+            ]
     return made
 
 

@@ -83,9 +83,9 @@ def test_a_run_spans_many_syncs():
 
 def test_the_title_counts_the_runs_that_the_machine_disturbed():
     made = session_of({"zetcd": 500})
-    assert "noise" not in fsync_table(made).title
+    assert "noisy" not in fsync_table(made).title
     made.measurements[0] = msgspec.structs.replace(made.measurements[0], disturbances=("steal",))
-    assert "noise in 1 of 7 runs" in fsync_table(made).title
+    assert "noisy in 1 of 7 runs" in fsync_table(made).title
 
 
 def test_the_native_protocol_is_labelled_and_neither_compared_nor_published():

@@ -7,7 +7,7 @@ from pathlib import Path
 import pytest
 
 from bench.report.plots import write_plots
-from tests.unit.bench.samples import curve, overview, session
+from tests.unit.bench.samples import curve, published, session
 
 
 def test_plots_are_png_and_svg_and_the_same_each_time(tmp_path: Path) -> None:
@@ -24,7 +24,7 @@ def test_plots_are_png_and_svg_and_the_same_each_time(tmp_path: Path) -> None:
 
 def test_the_overview_has_one_panel_which_counts_the_calls_that_a_stall_failed(tmp_path):
     pytest.importorskip("matplotlib", reason="in the dependency group bench")
-    made = overview()
+    made = published()
     made.versions = {"etcd": "v3.7.5", "zetcd": "0.9.0 compiled"}
     (panel,) = write_plots(made, tmp_path).values()
     assert "etcd 3.7.5: 1 failed" in panel.read_text()

@@ -17,10 +17,8 @@ from bench.report.publishing import (
     write_summary,
 )
 from bench.results import Session
-from bench.sweep.cases import Case
 from bench.sweep.run import overloads
-from tests.unit.bench.samples import curve, overview, session, sweep_point
-from zetcd import __version__
+from tests.unit.bench.samples import curve, published, session
 
 ROOT = Path(__file__).parents[3]
 
@@ -57,58 +55,72 @@ def test_the_documents_show_the_published_results() -> None:
         assert file.read_text() == text, "python -m bench publish bench/results writes it again"
 
 
-def test_a_case_has_a_row_if_both_systems_ran_it() -> None:
-    made = session()
-    made.sweep += [
-        sweep_point(system, Case("all", "iops", limit, 4), fails=system == "zetcd")
-        for system, limit in (("zetcd", 500), ("etcd", 500), ("old", 500), ("zetcd", 100))
+def test_no_published_table_has_more_than_six_columns() -> None:
+    lines = (ROOT / "docs/performance.md").read_text().splitlines()
+    assert [line for line in lines if line.count(" | ") >= 6] == []
+
+
+def test_the_manual_counts_the_failed_calls_of_each_client() -> None:
+    blocks = blocks_of(published())
+    assert cells(blocks["outages"]) == [
+        ["1 / 0", "0 / 0", "0 / 0", "1 / 0"],
+        ["3 / 0", "0 / 0", "0 / 0", "3 / 0"],
     ]
-    blocks = blocks_of(made)
-    assert cells(blocks["slow-disks"])[2:] == [
-        ["4", "2.00", "2.00", "-", "-", "failed", "2.00", "1", "0"]
+    assert cells(blocks["pauses"]) == [["100"] * 2, ["200"] * 2, ["900"] * 2]
+
+
+def test_each_row_of_the_readme_names_the_clients_that_it_counts() -> None:
+    assert blocks_of(published())["overview"].splitlines() == [
+        "| Median pause after a killed leader, ms | all | 200 | 200 |",
+        "| Failed calls in 3 kills of the leader | all but the leader's | 0 | 0 |",
+        "| Failed calls in 3 kills of the leader | all | 3 | 0 |",
+        "| Failed calls in a 60 s stall of the leader's disk | all | 1 | 0 |",
+        "| Median put with 100 ms on all disks, ms | all | 2.00 | 2.00 |",
+        "| Median put with 100 IOPS on all disks, ms | all | 2.00 | 2.00 |",
+        "| Median put with healthy disks, ms | all | 2.00 | 2.00 |",
     ]
-    assert [row[-2:] for row in cells(blocks["cloud-disks"])] == [["0", "1"]]
 
 
-def test_only_a_complete_overview_gives_the_rows_of_the_readme() -> None:
-    made = overview()
-    killed, stalled, slow, healthy = blocks_of(made)["overview"].splitlines()
-    assert killed.endswith("killed leader | 3 members, 100 calls/s | 0 | 0 |")
-    assert stalled.endswith("60 s stall of the leader's disk | 3 members, 100 calls/s | 1 | 0 |")
-    assert slow.endswith("all disks, ms | 3 members, 100 calls/s | 2.00 | 2.00 |")
-    assert healthy.startswith("| Median put with healthy disks, ms |")
-    made.sweep.pop()
-    assert blocks_of(made) == {}
-    assert "overview" not in blocks_of(session())
+def test_only_a_complete_sweep_at_the_light_load_is_published() -> None:
+    incomplete, heavy = published(), published()
+    incomplete.sweep.pop()
+    heavy.sweep_setup = heavy.sweep_setup._replace(is_light=False)
+    assert blocks_of(incomplete) == blocks_of(heavy) == {}
 
 
-def test_the_latencies_of_the_readme_need_a_third_of_the_cpu_idle() -> None:
-    assert overloads(overview(idle_share=0.34).sweep) == []
-    assert len(overloads(overview(idle_share=0.33).sweep)) == 4
+def test_every_latency_but_the_saturated_one_needs_a_third_of_the_cpu_idle() -> None:
+    assert overloads(published(idle_share=0.34).sweep) == []
+    refused = overloads(published(idle_share=0.33).sweep)
+    blocks = blocks_of(published())
+    rows = cells(blocks["slow-disks"]) + cells(blocks["cloud-disks"])
+    assert len(refused) == 2 * (len(rows) - 1)
+    assert "saturated" not in "".join(refused)
+    assert blocks["slow-disks"].count("saturated") == 1
 
 
 def test_a_run_with_a_failure_is_not_published(root: Path) -> None:
-    made = session()
+    made = published()
     made.failures.append("zetcd: node0 exited")
     write_summary(made, blocks_of(made), root / "run/sweep")
     with pytest.raises(ValueError, match="no results in"):
         publish(root / "run", root)
 
 
-def test_each_table_and_each_row_of_the_readme_names_its_release(root: Path) -> None:
+def test_each_table_names_its_releases(root: Path) -> None:
     for part, release in (("slow-disks", "0.8.0"), ("b", "0.9.0")):
         blocks = {part: "| zetcd |\n| --: |\n| 1 |", f"overview/{part}": f"| {part} |"}
         write_summary(Session("", "", versions={"zetcd": release}), blocks, root / "run" / part)
     publish(root / "run", root)
-    assert "| b | 0.9.0 |\n| slow-disks | 0.8.0 |" in (root / "README.md").read_text()
+    assert "| zetcd 0.8.0 or 0.9.0 |" in (root / "README.md").read_text()
     assert "| zetcd 0.8.0 |" in (root / "docs/performance.md").read_text()
 
 
 def test_the_picture_keeps_the_panel_that_a_run_did_not_measure(root: Path) -> None:
-    for run, part in enumerate(("fsync", "overview", "fsync")):
+    panels = {"fsync": "fsync.svg", "sweep": "overview.svg"}
+    for run, part in enumerate(("fsync", "sweep", "fsync")):
         directory = root / str(run) / part
         write_summary(Session("", ""), {part: "table"}, directory)
-        (directory / f"{part}.svg").write_text(f'<?xml?><svg viewBox="0 0 1 1">{run}</svg>')
+        (directory / panels[part]).write_text(f'<?xml?><svg viewBox="0 0 1 1">{run}</svg>')
         publish(directory.parent, root)
     picture = ET.parse(root / "docs/images/overview.svg").getroot()
     assert [panel.text for panel in picture] == ["2", "1"]
@@ -147,12 +159,11 @@ def test_each_command_is_listed_once_under_its_own_use_of_tls(root: Path) -> Non
 def test_other_parts_add_to_the_overview_without_their_paths(root: Path, monkeypatch) -> None:
     monkeypatch.setattr("sys.argv", ["bench", "--build", f"old={root}", "--program", str(root)])
     save_blocks(root / "run/a", "bench", {"overview/a": "second"}, is_tls=True)
-    save_blocks(root / "run/sweep", "bench", {"overview": "saturated"}, is_tls=True)
     save_blocks(root / "run/b", "bench", {"overview": "first"}, is_tls=True)
     publish(root / "run", root)
     text = (root / "README.md").read_text()
     assert text.count("shared cores") == 1
-    assert f"--- |\nfirst {__version__} |\nsecond {__version__} |\n" in text
+    assert "--: |\nfirst\nsecond\n" in text
     assert str(root) not in (root / "docs/performance.md").read_text()
 
 
@@ -162,13 +173,13 @@ def test_a_directory_without_results_is_refused(tmp_path: Path) -> None:
 
 
 def test_documents_and_plot_are_written(root: Path) -> None:
-    results, blocks = root / "results/sweep", blocks_of(session())
+    results, blocks = root / "results/curve", blocks_of(published())
     write_summary(session(), blocks, results)
-    for name in ("results.json", "report.html", "slow-disk.png", "sweep.csv"):
+    for name in ("results.json", "report.html", "curve.png", "curve.csv"):
         (results / name).touch()
-    (results / "slow-disk.svg").write_text("<svg/>")
+    (results / "curve.svg").write_text("<svg/>")
     publish(root / "results", root)
-    kept = {each.name for each in (root / "bench/results/sweep").iterdir()}
-    assert kept == {"summary.json", "sweep.csv"}
-    assert (root / "docs/images/slow-disk.svg").read_text() == "<svg/>"
+    kept = {each.name for each in (root / "bench/results/curve").iterdir()}
+    assert kept == {"summary.json", "curve.csv"}
+    assert (root / "docs/images/curve.svg").read_text() == "<svg/>"
     assert blocks["slow-disks"].partition("\n")[2] in (root / "docs/performance.md").read_text()

@@ -8,10 +8,11 @@ import tempfile
 import pytest
 
 from bench.__main__ import parser
+from bench.drivers import DriverFailed
 from bench.memory import memory_of
 from bench.report.sweep import limit_tables
 from bench.results import Second, Session, SweepPoint, SweepSetup
-from bench.sweep.calls import Call, sums_of, timeline_of
+from bench.sweep.calls import Call, first_put_after, sums_of, timeline_of
 from bench.sweep.cases import GROUPS, Case, cases_by_system
 from bench.sweep.command import work_of
 
@@ -80,6 +81,15 @@ def test_a_quick_failure_is_no_quick_call_and_counts_after_the_fault_too():
     assert (sums.count, sums.failed, sums.failed_late, sums.failed_gets) == (2, (0, 0, 0, 2), 1, 1)
     assert (sums.latency_ms["put p99"], sums.latency_ms["get p50"]) == (2, 5000)
     assert timeline_of(calls, began=100) == (Second(0, 1, 0, 2), Second(1, 1, 1, 5000))
+
+
+def test_only_a_successful_put_from_after_the_kill_ends_the_pause():
+    others = [Call(1, "put", 99, 1.25), Call(1, "get", 100, 0.5), Call(1, "put", 100, 0.5, "lost")]
+    assert (
+        first_put_after([*others, Call(1, "put", 100, 4), Call(2, "put", 101, 0.5)], 100) == 101.5
+    )
+    with pytest.raises(DriverFailed, match="no put"):
+        first_put_after(others, 100)
 
 
 def test_a_file_on_a_tmpfs_counts_as_memory_although_it_is_not_mapped():
