@@ -14,7 +14,7 @@ from statistics import median
 from typing import Final, NamedTuple
 
 from bench import builds, tls
-from bench.guard import interruptible
+from bench.guard import Refused, interruptible, only_one
 from bench.large_store.member import System
 from bench.large_store.steps import Plan, Run, Sizes, Times, churn
 from bench.peers.build import build_program
@@ -225,5 +225,8 @@ def main() -> int:
 
 
 if __name__ == "__main__":
-    with interruptible():
-        sys.exit(main())
+    try:
+        with only_one(), interruptible():
+            sys.exit(main())
+    except Refused as error:
+        sys.exit(f"bench: {error}")

@@ -102,7 +102,11 @@ def _overview_rows(pair: Pair) -> Iterator[Row]:
     case = _case(pair)
     failed = f"Failed calls in {_label(pair)}"
     if case.fault == KILL:
-        yield ("Median pause after a killed leader, ms", "all", *_pauses(pair, median))
+        yield (
+            "Median pause after killing the leader's process, ms",
+            "the first to write",
+            *_pauses(pair, median),
+        )
         yield (failed, "all but the leader's", *_failures(pair, slice(1, None)))
     if case.is_outage:
         yield (failed, "all", *_failures(pair, _CLIENTS["Total"]))

@@ -79,8 +79,7 @@ def run_sweep(session: Session, plan: SweepPlan, options: Options) -> None:
 def overloads(points: Sequence[SweepPoint]) -> list[str]:
     """Describe each point whose latency would show the queue for the CPU rather than the disks."""
     return [
-        f"{point.case}, {point.system}: {point.idle_share:.0%} of the CPU was idle, but this sweep needs a third; "
-        "stop other programs, or lower --rate"
+        f"{point.case}, {point.system}: {point.idle_share:.0%} of the CPU was idle, but this sweep needs a third"
         for point in points
         if not point.case.is_outage
         and point.case.variant != SATURATED
@@ -131,6 +130,9 @@ def _run_system(session: Session, system: str, plan: SweepPlan, options: Options
             if _is_late(session, options, f"{case} on {system}"):
                 return
             point = _run_case(rig, case, number, plan, options)
+            if plan.is_light and (busy := overloads([point])):
+                session.notes.append(f"measured a second time: {busy[0]}")
+                point = _run_case(rig, case, number, plan, options)
             session.sweep.append(point)
             options.say(_told(point, time.monotonic() - options.begun))
 

@@ -55,6 +55,12 @@ def test_the_documents_show_the_published_results() -> None:
         assert file.read_text() == text, "python -m bench publish bench/results writes it again"
 
 
+def test_the_documents_have_a_marker_for_each_block_of_the_sweep_and_no_empty_one() -> None:
+    text = "".join(documents(ROOT).values())
+    assert [name for name in blocks_of(published()) if f"<!-- bench: {name} -->" not in text] == []
+    assert NOT_MEASURED not in text
+
+
 def test_no_published_table_has_more_than_six_columns() -> None:
     lines = (ROOT / "docs/performance.md").read_text().splitlines()
     assert [line for line in lines if line.count(" | ") >= 6] == []
@@ -71,7 +77,7 @@ def test_the_manual_counts_the_failed_calls_of_each_client() -> None:
 
 def test_each_row_of_the_readme_names_the_clients_that_it_counts() -> None:
     assert blocks_of(published())["overview"].splitlines() == [
-        "| Median pause after a killed leader, ms | all | 200 | 200 |",
+        "| Median pause after killing the leader's process, ms | the first to write | 200 | 200 |",
         "| Failed calls in 3 kills of the leader | all but the leader's | 0 | 0 |",
         "| Failed calls in 3 kills of the leader | all | 3 | 0 |",
         "| Failed calls in a 60 s stall of the leader's disk | all | 1 | 0 |",
