@@ -28,18 +28,18 @@ from zetcd.common.compiled import is_compiled
 
 #: The arguments of ``python -m``, keyed by the directory in which that command saves its results.
 PARTS: Final = {
-    "sweep": "bench sweep published --seconds 15",
-    "fsync": "bench fsync --seconds 20",
+    "sweep": "bench sweep published --seconds 15 --keys 30000",
+    "fsync": "bench fsync --seconds 12",
     "curve": "bench curve three one --rounds 1",
-    "short": "bench short put-1 put-10 get-1 get-100 --repeats 0",
     "production-one": "bench production one",
     "production-three": "bench production three",
     "production-lists": "bench production lists",
-    "production-sudden": "bench production sudden",
+    "production-sudden": "bench production sudden --rounds 1",
     "large-stores": "bench.large_store --churn-seconds 0",
     "distance": "bench distance",
     "apiserver": "bench apiserver --program {apiserver} --rounds 1",
     "control-plane": "bench control_plane --program {apiserver} --delays 500 1000 2000",
+    "short": "bench short put-1 put-10 get-1 get-100 --repeats 0",
 }
 #: The file that marks a part as finished. It holds the command, so a part whose command changes is measured again.
 _FINISHED: Final = "finished"
