@@ -271,6 +271,8 @@ def main() -> int:
     except (Refused, ClusterFailed, DriverFailed) as error:
         print(f"bench: {error}", file=sys.stderr)
         return 1
+    except KeyboardInterrupt:
+        return 130
 
 
 if __name__ == "__main__":

@@ -230,3 +230,5 @@ if __name__ == "__main__":
             sys.exit(main())
     except Refused as error:
         sys.exit(f"bench: {error}")
+    except KeyboardInterrupt:
+        sys.exit(130)
