@@ -149,7 +149,7 @@ class Stage:
             self.hub.set_capacity(number, room)
         self.hub.check()
         responses: list[WatchResponse] = []
-        for gateway, session_id, bodies, _ in self.hub.ready(self.now):
+        for gateway, session_id, bodies in self.hub.ready(self.now):
             for stream_id, body in bodies:
                 response = self._receive((gateway, session_id, stream_id), body)
                 # Replies to requests may use buffer space left over from the previous turn.
