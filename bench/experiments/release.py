@@ -81,7 +81,7 @@ def measure(parts: Mapping[str, str], directory: Path, apiserver: str) -> list[s
 
 def _run(arguments: Sequence[str], directory: Path) -> str:
     """Run one part, and return how it failed, or an empty string."""
-    # In its own process group, the part does not receive Ctrl-C too. A second signal would interrupt its cleanup.
+    # A separate process group keeps Ctrl-C from the part, whose cleanup the SIGTERM below would otherwise interrupt.
     process = subprocess.Popen(
         [sys.executable, "-m", *arguments],
         env=os.environ | {RUN_VARIABLE: str(directory)},

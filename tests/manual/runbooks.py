@@ -139,7 +139,7 @@ _BEFORE = {
     "Force a new cluster by hand": lose_two_machines,
     "A full store": fill_the_store,
 }
-#: The changes to its commands that a chapter's text suggests.
+#: The edits that a chapter tells its reader to make to the commands.
 _EDITS = {
     "Restore everything": ("secret && rm recovery", "secret --to-mark before-import && rm recovery")
 }

@@ -72,7 +72,7 @@ def test_operator_and_members_go_up_back_and_up_again(main, namespace, image, pr
     client = writer([*main.endpoints, main.service], main.tls())
     client.await_writes()
 
-    # The previous operator has to order a version that it does not know.
+    # The previous operator has to recognize an unknown version as the later one.
     upgrade_and_roll_back()
 
     install_definitions(namespace.rig)
