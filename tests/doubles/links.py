@@ -117,6 +117,9 @@ class MemoryPeerSender:
         if urls:
             self._network.send(FrameInFlight(self._node_id, to, kind, body, True))
 
+    def read_events(self) -> None:
+        """Do nothing, because `link_state` asks the network."""
+
     def close(self) -> None:
         """Do nothing, because all sent frames are already in flight."""
 
@@ -137,9 +140,6 @@ class MemoryPeerLinks(MemoryPeerSender):
 
     def reconnect_entries(self, to: NodeID) -> None:
         """Do nothing, because these links have no connections."""
-
-    def read_events(self) -> None:
-        """Do nothing, because `link_state` asks the network."""
 
     def link_state(self, to: NodeID) -> LinkState:
         return self._network.states.get((self._node_id, to), LinkState())

@@ -170,6 +170,9 @@ class SimulatedSender:
         if place is not None and place != self._node_id:
             self._network.transmit(self._node_id, place, kind, body)
 
+    def read_events(self) -> None:
+        """Do nothing, because `link_state` asks the network."""
+
     def close(self) -> None:
         """Do nothing, because all sent frames are already in flight."""
 
@@ -191,9 +194,6 @@ class SimulatedLinks(SimulatedSender):
 
     def reconnect_entries(self, to: NodeID) -> None:
         """Do nothing, because entries have no connection of their own."""
-
-    def read_events(self) -> None:
-        """Do nothing, because `link_state` asks the network."""
 
     def link_state(self, to: NodeID) -> LinkState:
         return self._network.link_state(self._node_id, to)

@@ -323,6 +323,7 @@ class WalActor(Actor):
         if now >= self._next_upkeep:
             self._do_upkeep(now)
             self._report_log_size()
+            self._sender.read_events()
 
     def wait_seconds(self, now: float) -> float:
         """Return how long the loop may sleep, which is 0 while any work is due."""

@@ -18,6 +18,7 @@ import math
 import struct
 import time
 from collections.abc import Callable, Sequence
+from functools import partial
 from typing import Final, Protocol
 
 import zmq
@@ -27,7 +28,7 @@ from zetcd.common.version import LOG_VERSION
 from zetcd.config.urls import PEER_SCHEMES, parse_url
 from zetcd.runtime.flood_gate import FloodGate
 from zetcd.runtime.listening import UNREAD_FRAMES_MAX
-from zetcd.runtime.peers.lane_monitor import LaneMonitor, LinkState
+from zetcd.runtime.peers.lane_monitor import Lane, LinkState
 from zetcd.runtime.peers.routes import DIRECT, Channel, PeerRoutes
 from zetcd.runtime.sockets.calls import send
 from zetcd.runtime.sockets.inlet import Inlet
@@ -118,6 +119,10 @@ class PeerSender(Protocol):
         """Send a single frame to a node that is not a peer, without blocking. Delivery is not guaranteed."""
         ...
 
+    def read_events(self) -> None:
+        """Learn which connections have opened or closed, and reopen abandoned lanes. Call this regularly."""
+        ...
+
     def close(self) -> None:
         """Close every link."""
         ...
@@ -138,10 +143,6 @@ class PeerLinks(PeerSender, Protocol):
         """Return whether a frame can currently be sent to a peer."""
         ...
 
-    def read_events(self) -> None:
-        """Learn which connections have opened or closed. The events accumulate unless this is called regularly."""
-        ...
-
     def link_state(self, to: NodeID) -> LinkState:
         """Return the state of the link to a peer, as of the last call to `read_events`."""
         ...
@@ -158,10 +159,10 @@ class PeerLinks(PeerSender, Protocol):
 class _Lanes:
     """The two connections (lanes) to a peer URL, one for urgent messages and one for log entries.
 
-    An actor that does not send entries uses a single lane, and does not monitor it.
+    An actor that does not send entries uses a single lane.
     """
 
-    __slots__ = ("_connected_at", "_context", "_routes", "entries", "monitor", "urgent", "url")
+    __slots__ = ("_connected_at", "_routes", "all", "entries", "urgent", "url")
 
     def __init__(
         self,
@@ -172,24 +173,15 @@ class _Lanes:
         routes: PeerRoutes,
     ) -> None:
         self.url = url
-        self.urgent = _unconnected_lane(context, _URGENT_FRAMES_MAX, routes)
-        self.monitor = LaneMonitor(context, self.urgent) if has_entries_lane else None
-        routes.connect(self.urgent, (url,))
-        self._context = context
         self._routes = routes
-        self.entries = self._entries_lane() if has_entries_lane else self.urgent
+        urgent = partial(_unconnected_lane, context, _URGENT_FRAMES_MAX, routes)
+        entries = partial(_unconnected_lane, context, _ENTRIES_FRAMES_MAX, routes, is_bulk=True)
+        self.urgent = Lane(urgent, url, routes)
+        self.entries = Lane(entries, url, routes) if has_entries_lane else self.urgent
+        self.all = [self.urgent, self.entries] if has_entries_lane else [self.urgent]
         #: The time at which the lanes were first seen to be connected. This is reset whenever a check finds them
         #: disconnected.
         self._connected_at = math.inf
-
-    def _entries_lane(self) -> zmq.Socket[bytes]:
-        return peer_lane(
-            self._context, (self.url,), _ENTRIES_FRAMES_MAX, is_bulk=True, routes=self._routes
-        )
-
-    def reconnect_entries(self) -> None:
-        self.entries.close(0)
-        self.entries = self._entries_lane()
 
     def is_steady(self) -> bool:
         """Return whether the connections have been up long enough that TCP would have detected a dead link."""
@@ -199,18 +191,15 @@ class _Lanes:
 
     def is_connected(self) -> bool:
         # Use poll, because this runs twenty times a second and pyzmq's getsockopt costs four times as much.
-        lanes = [(self.urgent, _POLLOUT), (self.entries, _POLLOUT)]
+        lanes = [(self.urgent.socket, _POLLOUT), (self.entries.socket, _POLLOUT)]
         is_connected = len(zmq.zmq_poll(lanes, 0)) == len(lanes)
         if not is_connected:
             self._connected_at = math.inf
         return is_connected
 
     def close(self, linger_ms: int) -> None:
-        if self.monitor is not None:
-            self.monitor.close()
-            self.monitor = None
-        self.urgent.close(linger_ms)
-        self.entries.close(linger_ms)
+        for lane in self.all:
+            lane.close(linger_ms)
 
 
 class _Peer:
@@ -256,15 +245,17 @@ class _Peer:
             self._close_unused()
         return self._current
 
-    def monitors(self) -> list[LaneMonitor]:
-        return [each.monitor for each in self._lanes.values() if each.monitor is not None]
+    def maintain(self, now: float) -> None:
+        for lanes in self._lanes.values():
+            for lane in lanes.all:
+                lane.maintain(now)
 
     def state(self) -> LinkState:
         current = self.current()
-        assert current.monitor is not None
-        used = [each for each in self.monitors() if each.is_open or each.closed_count]
+        monitors = [each.urgent.monitor for each in self._lanes.values()]
+        used = [each for each in monitors if each.is_open or each.closed_count]
         is_closed = bool(used) and not any(each.is_open for each in used)
-        return LinkState(current.url, current.monitor.closed_count, is_closed)
+        return LinkState(current.url, current.urgent.monitor.closed_count, is_closed)
 
     def close(self, linger_ms: int) -> None:
         for lanes in self._lanes.values():
@@ -355,7 +346,7 @@ class ZmqPeerSender:
         self._peers: dict[NodeID, _Peer] = {}
         self._headers: dict[tuple[NodeID, int], bytes] = {}
         #: The connections opened by `send_once`, with their expiry times. They are keyed by URL and ordered by expiry.
-        self._non_members: dict[str, tuple[zmq.Socket[bytes], float]] = {}
+        self._non_members: dict[str, tuple[Lane, float]] = {}
 
     def set_peers(self, peers: dict[NodeID, tuple[str, ...]]) -> None:
         for node_id in self._peers.keys() - {each for each, urls in peers.items() if urls}:
@@ -377,6 +368,13 @@ class ZmqPeerSender:
         peer = self._peers.get(to)
         return None if peer is None else peer.current()
 
+    def read_events(self) -> None:
+        now = time.monotonic()
+        for peer in self._peers.values():
+            peer.maintain(now)
+        for lane, _ in self._non_members.values():
+            lane.maintain(now)
+
     def url_in_use(self, to: NodeID) -> str:
         lanes = self._current(to)
         return "" if lanes is None else lanes.url
@@ -395,17 +393,17 @@ class ZmqPeerSender:
         if header is None:
             header = pack_frame(kind, self._cluster_id, self._node_id, to, b"")
             self._headers[to, kind] = header
-        return send(peer.urgent if is_urgent else peer.entries, header, body)
+        return send((peer.urgent if is_urgent else peer.entries).socket, header, body)
 
     def send_once(self, urls: tuple[str, ...], to: NodeID, body: bytes, *, kind: int) -> None:
         frame = pack_frame(kind, self._cluster_id, self._node_id, to, body)
         for url in self._routes.usable(urls):
             # The send fails if the URL is invalid, or if earlier frames are still queued.
             with contextlib.suppress(ValueError, zmq.ZMQError):
-                self._lane_to_non_member(url).send(frame, zmq.NOBLOCK)
+                self._lane_to_non_member(url).socket.send(frame, zmq.NOBLOCK)
         self._close_non_members(time.monotonic())
 
-    def _lane_to_non_member(self, url: str) -> zmq.Socket[bytes]:
+    def _lane_to_non_member(self, url: str) -> Lane:
         """Return a connection to a non-member.
 
         The connection remains open as long as it is being used, so that a slow handshake has time to complete.
@@ -414,7 +412,8 @@ class ZmqPeerSender:
         if url in self._non_members:
             lane = self._non_members.pop(url)[0]
         else:
-            lane = peer_lane(self._context, (url,), 2, is_immediate=False, routes=self._routes)
+            create = partial(_unconnected_lane, self._context, 2, self._routes, is_immediate=False)
+            lane = Lane(create, url, self._routes)
         self._non_members[url] = (lane, time.monotonic() + self._routes.times.stall)
         return lane
 
@@ -464,11 +463,6 @@ class ZmqPeerLinks(ZmqPeerSender):
         """The socket to poll for input."""
         return self._inbox
 
-    def read_events(self) -> None:
-        for peer in self._peers.values():
-            for monitor in peer.monitors():
-                monitor.read_events()
-
     def link_state(self, to: NodeID) -> LinkState:
         return self._peers[to].state() if to in self._peers else LinkState()
 
@@ -476,7 +470,7 @@ class ZmqPeerLinks(ZmqPeerSender):
         """Reopen the connection that carries log entries to a peer, dropping any frames queued on it."""
         lanes = self._current(to)
         if lanes is not None:
-            lanes.reconnect_entries()
+            lanes.entries.reopen()
 
     def receive(self, limit: int) -> list[PeerFrame]:
         """Return up to ``limit`` frames without blocking."""

@@ -231,6 +231,7 @@ class _MemberQueries:
 
     def _query_all(self, seconds: float) -> None:
         self._connect_resolved(time.monotonic())
+        self._links.read_events()
         query = encode(MembersQuery(self._joining.peer_urls))
         for number in self._query_urls:
             self._links.send(number, query, kind=KIND_JOIN)
