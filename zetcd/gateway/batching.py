@@ -213,6 +213,8 @@ class ProposalQueue:
         self._retry_at = 0.0
         self._last_batch_id = 0
         self._last_arrival_number = 0
+        #: The number of requests whose result, which may be an error, arrived while their client was waiting.
+        self._answered_count = 0
         self._reconnect_count = 0
         self._term: Term = 0
         #: The ids of the bound batches of earlier terms that may still return to the queue.
@@ -232,7 +234,6 @@ class ProposalQueue:
         #: These counters are reported in the gateway's status.
         self.batches_count = 0
         self.requests_count = 0
-        self.failed_count = 0
         #: The number of batches for which the apply actor has returned results.
         self.results_count = 0
         #: The number of batches containing a write that succeeded while the client was still waiting.
@@ -464,6 +465,7 @@ class ProposalQueue:
         pendings = self._remove(results.batch_id)
         if not pendings:
             return
+        self._answered_count += len([each for each in pendings if each.is_open])
         if pendings[-1].is_open and len(results.errors) < len(pendings):
             self.written_count += 1
         assert len(pendings) == len(results.bodies), (
@@ -493,7 +495,6 @@ class ProposalQueue:
             self._requeue(refusal.batch_id, now)
             self._retry_at = now + RETRY_SECONDS
             return
-        self.failed_count += refusal.batch_id in self._batches
         error = as_safe_to_retry(error_of(refusal.error))
         for pending in self._remove(refusal.batch_id):
             pending.is_proposed = False
@@ -632,7 +633,6 @@ class ProposalQueue:
             self._fail(batch_id, error)
 
     def _fail(self, batch_id: int, error: ZetcdError) -> None:
-        self.failed_count += 1
         for pending in self._remove(batch_id):
             self._replies.fail(pending, error)
 
@@ -640,7 +640,6 @@ class ProposalQueue:
         """Discard batches in which every request has timed out. Physical compactions are given more time."""
         for batch_id in [key for key, batch in self._batches.items() if batch.expires <= now]:
             if not any(each.is_open for each in self._batches[batch_id].pendings):
-                self.failed_count += 1
                 self._remove(batch_id)
         if self._is_held(now):
             # While proposals are being held back, this is the only place where closed requests are removed from the
@@ -658,6 +657,12 @@ class ProposalQueue:
     def proposed_count(self) -> int:
         """The number of requests that have been proposed and are waiting for a result."""
         return sum([len(batch.pendings) for batch in self._batches.values()])
+
+    @property
+    def failed_count(self) -> int:
+        """The number of requests that have left without a result, because they were refused, lost or given up."""
+        left_count = self._last_arrival_number - self.waiting_count - self.proposed_count
+        return left_count - self._answered_count
 
     @property
     def inflight_count(self) -> int:
