@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import mmap
 import os
+import time
 from contextlib import suppress
 from pathlib import Path
 from typing import Final, NamedTuple
@@ -17,8 +18,9 @@ _THREADS: Final = 17
 _TICKS_PER_SECOND: Final = os.sysconf("SC_CLK_TCK")
 #: The shortest sampling interval that gives a meaningful CPU percentage.
 _PERCENT_SECONDS_MIN: Final = 0.4
-#: The minimum interval between memory measurements. They are expensive because the kernel has to walk all of the
-#: process's pages.
+#: To measure memory, the kernel walks all of the process's pages. The pause that follows is this many times as long as
+#: the walk, up to `_MEMORY_SECONDS`.
+_MEMORY_PAUSE_FACTOR: Final = 500
 _MEMORY_SECONDS: Final = 30.0
 
 
@@ -43,7 +45,9 @@ class ProcessSampler:
         self._pid = pid
         self._sampled_at = self._cpu_at = now
         self._metrics = ProcessMetrics()
-        self._memory_at = float("-inf")
+        self._measure_at = float("-inf")
+        #: The proportional set size minus the anonymous memory, as of the last measurement.
+        self._shared_bytes = 0
 
     def sample_cpu(self, now: float) -> None:
         """Update only the CPU metrics and start a new sampling interval. This is much cheaper than `sample`."""
@@ -66,21 +70,28 @@ class ProcessSampler:
         self.sample_cpu(now)
         with suppress(OSError):
             directory = Path(f"/proc/{self._pid}")
-            rss_bytes = int((directory / "statm").read_bytes().split()[1]) * mmap.PAGESIZE
+            pages = (directory / "statm").read_bytes().split()
+            rss_bytes, mapped_bytes = (int(each) * mmap.PAGESIZE for each in pages[1:3])
             self._metrics = self._metrics._replace(
                 rss_bytes=rss_bytes,
-                memory_bytes=self._memory_bytes(now, rss_bytes),
+                memory_bytes=self._memory_bytes(now, rss_bytes, rss_bytes - mapped_bytes),
                 fds=len(os.listdir(directory / "fd")),  # noqa: PTH208 - no Path for each connection
                 threads=int(stat_fields(self._pid)[_THREADS]),
             )
             self._sampled_at = now
         return self._metrics
 
-    def _memory_bytes(self, now: float, rss_bytes: int) -> int:
+    def _memory_bytes(self, now: float, rss_bytes: int, private_bytes: int) -> int:
+        """Return the proportional set size. Between measurements, add the growth of private memory to the last one."""
+        if now >= self._measure_at:
+            started = time.thread_time()
+            self._shared_bytes = self._proportional_bytes(rss_bytes) - private_bytes
+            pause = _MEMORY_PAUSE_FACTOR * (time.thread_time() - started)
+            self._measure_at = now + min(pause, _MEMORY_SECONDS)
+        return max(0, self._shared_bytes + private_bytes)
+
+    def _proportional_bytes(self, rss_bytes: int) -> int:
         """Return the proportional set size if it is available, or the resident set size otherwise."""
-        if now < self._memory_at + _MEMORY_SECONDS:
-            return self._metrics.memory_bytes
-        self._memory_at = now
         try:
             lines = Path(f"/proc/{self._pid}/smaps_rollup").read_text().splitlines()
         except OSError:

@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import mmap
 import os
 import time
 
@@ -34,6 +35,17 @@ def test_memory_that_processes_share_counts_once() -> None:
     os.close(reader)
     assert sum(each.rss_bytes for each in both) > 2 * len(content)
     assert sum(each.memory_bytes for each in both) < both[0].rss_bytes + len(content) // 2
+
+
+@pytest.mark.parametrize(("flags", "seconds"), [(mmap.MAP_PRIVATE, 0.5), (mmap.MAP_SHARED, 30.0)])
+def test_memory_follows_an_allocation_and_its_release(flags, seconds):
+    """Private memory shows in the next sample, and shared memory once the pages have been walked again."""
+    sampler, size = ProcessSampler(os.getpid(), 0.0), 64 << 20
+    before = sampler.sample(1.0).memory_bytes
+    with mmap.mmap(-1, size, flags=flags | mmap.MAP_POPULATE):
+        during = sampler.sample(1.0 + seconds).memory_bytes
+    after = sampler.sample(100.0).memory_bytes
+    assert min(during - before, during - after) > size // 2
 
 
 def test_the_percentage_is_that_of_the_time_between_two_samples() -> None:
