@@ -83,7 +83,6 @@ from zetcd.messages.raft import (
     Append,
     BoundProposal,
     ForwardProposal,
-    Heartbeat,
     InstallSnapshot,
     PeerMessage,
     StorageAppendResp,
@@ -118,6 +117,7 @@ from zetcd.runtime.peers.links import (
 )
 from zetcd.runtime.peers.routes import PeerRoutes
 from zetcd.runtime.sockets.inlet import Pollable
+from zetcd.telemetry.metrics import sample
 
 _Inbox = (
     Hello
@@ -223,7 +223,9 @@ class RaftActor(Actor):
         self._liveness = LivenessCheck(self.mailbox, config)
         self._ticker = Ticker(config.raft_tick_seconds(), self.clock.now())
         self._metrics = RaftMetrics(self._node_id, config.election_timeout / 1000)
-        self._health = HealthExchange(config, self._peers, links, wall_seconds)
+        self._health = HealthExchange(
+            config, self._peers, links, wall_seconds, self._metrics.record_round_trip
+        )
         self._aside = AsideCheck(self.mailbox, config, self._health, self._liveness)
         self._peer_activity = PeerActivity(self.mailbox, config)
         self._cluster_clock = ClusterClock(self.mailbox, config)
@@ -438,7 +440,6 @@ class RaftActor(Actor):
         elif type(message) is InstallSnapshot:
             self._snapshots.handle_offer(core, message)
         else:
-            self._metrics.record_heartbeat_response(message, frame.sender, now)
             core.step(message)
         if not core.is_foreign(frame.sender):
             self._versions.record_version(frame, message, now)
@@ -480,8 +481,7 @@ class RaftActor(Actor):
         if type(message) is Append and not message.entries:
             self._peers.last_commit_update[message.to] = body
         is_sent = self._links.send(message.to, body, is_urgent=not is_bulk)
-        now = self.clock.now() if type(message) is Heartbeat else 0.0
-        self._metrics.sent(message, message.to, len(body), now, is_sent=is_sent)
+        self._metrics.sent(message, message.to, len(body), is_sent=is_sent)
         if not is_sent and self._core is not None:
             self._core.report_unreachable(message.to)
         return is_sent
@@ -751,7 +751,7 @@ class RaftActor(Actor):
     def metrics(self) -> tuple[MetricSample, ...]:
         """Return the leadership, log index and peer metrics for /metrics."""
         if self._core is None:
-            return ()
+            return (sample("etcd_server_has_leader", 0),)
         samples = self._metrics.samples(self._core.status(), self.clock.now())
         return (*samples, *self._changes.metrics())
 

@@ -47,14 +47,14 @@ class PeerTimings:
         echoes = tuple((member, now_ms + each.shift_ms) for member, each in self._members.items())
         return ReportTimes(now_ms, round(wall * 1000), echoes)
 
-    def received(self, sender: NodeID, times: ReportTimes, now: float, wall: float) -> None:
-        """Record the timestamps received in another member's report."""
+    def received(self, sender: NodeID, times: ReportTimes, now: float, wall: float) -> int | None:
+        """Record the timestamps in another member's report. Return the round trip in milliseconds, if it shows one."""
         now_ms = round(now * 1000)
         member = self._members.setdefault(sender, _PeerSamples())
         member.shift_ms = times.monotonic_ms - now_ms
         echo = dict(times.echoes).get(self._node_id)
         if echo is None:
-            return
+            return None
         round_trip = max(0, now_ms - echo)
         if not member.round_trips or now_ms >= member.sampled_ms + _SPACING_MS:
             member.round_trips.append(round_trip)
@@ -62,6 +62,7 @@ class PeerTimings:
         # The report's one-way delay is unknown, but it cannot exceed the round-trip time.
         least = times.wall_ms - round(wall * 1000)
         member.clock_ahead_ms = max(least, min(0, least + round_trip))
+        return round_trip
 
     def retain(self, members: Container[NodeID]) -> None:
         """Discard the measurements for all members except the given ones."""

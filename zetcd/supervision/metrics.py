@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import math
 import resource
 import time
 from collections.abc import Iterable
@@ -29,7 +30,7 @@ def node_metrics(
         sample("process_start_time_seconds", round(time.time() - uptime_seconds, 2)),
         sample("os_fd_used", used),
         sample("os_fd_limit", fds),
-        sample("etcd_server_quota_backend_bytes", config.quota_bytes() or 0),
+        sample("etcd_server_quota_backend_bytes", config.quota_bytes() or math.inf),
         sample("zetcd_build_info", 1, __version__),
         sample("zetcd_log_lines_dropped_total", dropped_lines()),
         *(each for actor in actors for each in _actor_metrics(actor)),

@@ -134,7 +134,8 @@ class MemoryNode:
 
     def _build(self, address: Address, setting: ActorContext) -> Actor:
         if address == RAFT:
-            return RaftActor(setting, MemoryPeerLinks(self.cluster.network, self.id), self.rng)
+            links = MemoryPeerLinks(self.cluster.network, self.id)
+            return RaftActor(setting, links, self.rng, wall_seconds=self.cluster.wall_seconds)
         if address == APPLY:
             return apply_actor.build(setting)[0]
         options = LogOptions(
@@ -282,6 +283,8 @@ class MemoryCluster:
 
     def __init__(self, directory: Path, names: str = "abc", settings: str = "") -> None:
         self.clock = ManualClock(10.0)
+        #: The time of day. Members measure their distances only if it is set before they start.
+        self.wall_seconds: Callable[[], float] | None = None
         self.network = MemoryNetwork()
         #: A hook that runs before frames are delivered and may drop some of them.
         self.network_filter: Callable[[], None] = lambda: None

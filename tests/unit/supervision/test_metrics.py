@@ -9,6 +9,7 @@ from zetcd import __version__
 from zetcd.config import Config
 from zetcd.supervision.metrics import node_metrics
 from zetcd.supervision.node_status import ActorStatus
+from zetcd.telemetry.metrics.exposition import number
 
 
 def test_processes_are_shown_alone_and_together() -> None:
@@ -40,3 +41,8 @@ def test_processes_are_shown_alone_and_together() -> None:
     assert value_of(found, "zetcd_actor_cpu_seconds_total", "wal-0") == 0.5
     assert value_of(found, "zetcd_actor_resident_memory_bytes", "wal-0") == 20
     assert value_of(found, "zetcd_actor_open_fds", "wal-0") == 4
+
+
+def test_no_size_comes_near_a_quota_that_is_switched_off():
+    found = node_metrics(Config(quota_backend_bytes=-1), (), uptime_seconds=1.0)
+    assert number(value_of(found, "etcd_server_quota_backend_bytes")) == "+Inf"

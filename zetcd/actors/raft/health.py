@@ -55,6 +55,7 @@ class HealthExchange:
         peers: Peers,
         links: PeerLinks,
         wall_seconds: Callable[[], float] | None = None,
+        record_round_trip: Callable[[NodeID, float], None] | None = None,
     ) -> None:
         """Clock offsets and round-trip times are measured only if ``wall_seconds`` is given."""
         self._name = config.name
@@ -63,6 +64,7 @@ class HealthExchange:
         self._fresh_seconds = max(_FRESH_SECONDS, 2 * config.election_timeout / 1000)
         self._election_ms = config.election_timeout
         self._wall_seconds = wall_seconds
+        self._record_round_trip = record_round_trip
         self._distances = PeerTimings(self._node_id)
         self._peer_log = PeerLog(self._fresh_seconds, PeerTimeouts.of(config).exchange)
         self._peers = peers
@@ -83,6 +85,8 @@ class HealthExchange:
         self._elections = WindowedCounter(_ELECTIONS_SECONDS)
         self._election_count = 0
         self._led_term: Term = 0
+        #: The time at which the leader of that term became known.
+        self._led_since = 0.0
 
     def set_condition(self, condition: NodeCondition) -> None:
         """Record the node's condition, as reported by the supervisor."""
@@ -132,7 +136,11 @@ class HealthExchange:
                 self._serving.add(report.id)
             self._reports[report.id] = (report, now)
             if report.times is not None and self._wall_seconds is not None:
-                self._distances.received(report.id, report.times, now, self._wall_seconds())
+                trip_ms = self._distances.received(
+                    report.id, report.times, now, self._wall_seconds()
+                )
+                if trip_ms is not None and self._record_round_trip is not None:
+                    self._record_round_trip(report.id, trip_ms / 1000)
             self._at_damage_limit.discard(report.id)
             if report.condition.repair.is_at_limit:
                 self._at_damage_limit.add(report.id)
@@ -258,7 +266,8 @@ class HealthExchange:
                     is_recovering=each.is_recovering,
                     is_fit=each.is_fit,
                     lag=max(0, status.committed - each.match_index),
-                    is_behind=each.match_index < self._committed.oldest,
+                    is_behind=each.match_index < self._committed.oldest
+                    or self._is_leaderless(each.node_id, now),
                 )
                 for each in status.progress
             ),
@@ -277,6 +286,12 @@ class HealthExchange:
             configured_urls=self._peers.moved().get(self._node_id, ()),
         )
 
+    def _is_leaderless(self, follower: NodeID, now: float) -> bool:
+        """Return whether a follower does not know this leader, although its report is newer than the election."""
+        held = self._reports.get(follower)
+        is_settled = now - self._led_since > self._fresh_seconds
+        return is_settled and held is not None and held[0].leader != self._node_id
+
     def _record_status(self, status: CoreStatus, now: float) -> None:
         """Record recent commits and elections."""
         self._committed.record(status.committed, now)
@@ -286,7 +301,7 @@ class HealthExchange:
         if status.leader and status.term != self._led_term:
             # Do not count the first leader seen after startup, which may have been elected long ago.
             self._election_count += bool(self._led_term)
-            self._led_term = status.term
+            self._led_term, self._led_since = status.term, now
         self._elections.record(self._election_count, now)
 
 

@@ -10,7 +10,7 @@ from zetcd.common.scalars import NodeID, RequestID
 from zetcd.core.raft.status import CoreStatus
 from zetcd.messages.base import Message
 from zetcd.messages.node import LeaderInfo, MetricSample, RaftStatus, Role
-from zetcd.messages.raft import Heartbeat, HeartbeatResp
+from zetcd.messages.raft import Heartbeat
 from zetcd.telemetry.metrics import Histogram, histogram_sample, sample
 
 _ROUND_TRIP = "etcd_network_peer_round_trip_time_seconds"
@@ -22,15 +22,13 @@ _LATENESS_SAMPLES_MAX: Final = 4_096
 class _Peer:
     """Traffic counters for a single peer."""
 
-    __slots__ = ("failures", "heartbeat_at", "last_contact", "received", "round_trip", "sent")
+    __slots__ = ("failures", "last_contact", "received", "round_trip", "sent")
 
     def __init__(self) -> None:
         self.sent = 0
         self.received = 0
         self.failures = 0
         self.last_contact = float("-inf")
-        #: The time at which the outstanding heartbeat was sent, or 0 if there is none.
-        self.heartbeat_at = 0.0
         self.round_trip = Histogram.of(_ROUND_TRIP)
 
 
@@ -57,28 +55,22 @@ class RaftMetrics:
             peer = self._peers[node_id] = _Peer()
         return peer
 
-    def sent(self, message: Message, to: NodeID, size: int, now: float, *, is_sent: bool) -> None:
+    def sent(self, message: Message, to: NodeID, size: int, *, is_sent: bool) -> None:
         peer = self._peer(to)
         if not is_sent:
             peer.failures += 1
             self._heartbeat_failures += type(message) is Heartbeat
             return
         peer.sent += size
-        if type(message) is Heartbeat:
-            peer.heartbeat_at = now
 
     def received(self, sender: NodeID, size: int, now: float) -> None:
         peer = self._peer(sender)
         peer.received += size
         peer.last_contact = now
 
-    def record_heartbeat_response(self, message: Message, sender: NodeID, now: float) -> None:
-        """Measure the round-trip time of a heartbeat."""
-        if type(message) is HeartbeatResp:
-            peer = self._peer(sender)
-            if peer.heartbeat_at:
-                peer.round_trip.observe(now - peer.heartbeat_at)
-                peer.heartbeat_at = 0.0
+    def record_round_trip(self, peer: NodeID, seconds: float) -> None:
+        """Record a round trip of health reports. Heartbeats cannot measure one that is longer than their interval."""
+        self._peer(peer).round_trip.observe(seconds)
 
     def record_leader_change(self, before: LeaderInfo, after: LeaderInfo) -> None:
         """Count a leader change. As in etcd, the first leader seen after startup counts as a change."""

@@ -61,8 +61,8 @@ class MemberState(StrEnum):
     MISSING = "missing"
     #: The member has a new log and cannot vote yet.
     RECOVERING = "recovering"
-    #: The member is missing entries that were committed several seconds ago, or it is replaying its log and cannot
-    #: serve data yet.
+    #: The member is missing entries that were committed several seconds ago, it does not hear from the leader, or
+    #: it is replaying its log and cannot serve data yet.
     BEHIND = "behind"
     #: The member's disk or apply actor cannot keep up.
     SLOW = "slow"

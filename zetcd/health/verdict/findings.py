@@ -286,6 +286,10 @@ def _not_counting(member: MemberHealth, report: MemberReport | None) -> Finding:
         MemberState.BEHIND: f"{name} is {pluralize(member.lag or 0, 'entry', 'entries')} behind.",
         MemberState.SLOW: f"{name} cannot keep up with writing or applying the log.",
     }
+    if report is not None and not report.leader:
+        texts[MemberState.BEHIND] = (
+            f"{name} has no leader, so it takes no writes. The leader may be unable to reach its peer port."
+        )
     if obstacle_of(report, Requirement.READING) is not None:
         texts[MemberState.BEHIND] = (
             f"{name} is replaying its log and will not serve data until it has finished."

@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import math
 from collections.abc import Iterable, Mapping
 from itertools import accumulate
 from typing import Final
@@ -69,4 +70,6 @@ def _braces(pairs: Mapping[str, str]) -> str:
 
 def number(value: float) -> str:
     """Format a number in the shortest form that parses to the same value."""
+    if value == math.inf:
+        return "+Inf"
     return str(int(value)) if value == int(value) and abs(value) < 1e15 else repr(value)

@@ -1,4 +1,4 @@
-"""Tests that the raft actor notifies the gateways of the index that the store must reach before serving."""
+"""Tests what the raft actor reports about health, and about the index that the store must reach before serving."""
 
 from __future__ import annotations
 
@@ -10,7 +10,12 @@ import pytest
 from tests.doubles.files import MemoryFileSystem
 from tests.unit.actors.memory_cluster import MemoryCluster, MemoryNode
 from zetcd.actors.actor import APPLY
+from zetcd.health.verdict import Status, codes
+from zetcd.health.verdict.assessment import assess
+from zetcd.messages.health import ClusterView
 from zetcd.messages.node import LeaderInfo
+from zetcd.runtime.peers.lane_monitor import LinkState
+from zetcd.runtime.peers.links import KIND_CONTROL
 
 
 @pytest.fixture
@@ -73,3 +78,40 @@ def test_a_new_apply_must_get_as_far_as_the_old_one(cluster: MemoryCluster) -> N
     leader.start(APPLY)
     cluster.settle()
     assert serves_from(leader) == index
+
+
+def test_a_follower_that_is_heard_but_hears_no_leader_is_not_ok(cluster):
+    leader = cluster.start()
+    write(leader)
+    deaf, other = cluster.others(leader)
+    cluster.network.states[leader.id, deaf.id] = LinkState("url", 1, is_closed=True)
+    cluster.advance(4.0)
+    for node in (leader, other):
+        verdict = assess(node.supervisor.of(ClusterView)[-1], 0.0)
+        assert (verdict.status, verdict.failures_tolerated) == (Status.AT_RISK, 0)
+        (finding,) = verdict.findings
+        assert (finding.code, finding.members) == (codes.MEMBER_BEHIND, (f"{deaf.id:x}",))
+    cluster.network.states.clear()
+    cluster.advance(2.0)
+    assert assess(leader.supervisor.of(ClusterView)[-1], 0.0).status is Status.HEALTHY
+
+
+def test_reports_from_before_an_election_make_no_follower_behind(cluster):
+    old = cluster.start()
+    write(old)
+    cluster.advance(3.0)
+
+    def lose_reports():
+        frames = cluster.network.in_flight
+        for frame in [each for each in frames if each.kind == KIND_CONTROL]:
+            frames.remove(frame)
+
+    cluster.network_filter = lose_reports
+    old.kill()
+    for node in cluster.others(old):
+        cluster.network.states[node.id, old.id] = LinkState("url", 1, is_closed=True)
+    leader = cluster.wait_for_leader(but=old)
+    cluster.advance(0.7)
+    view = leader.supervisor.of(ClusterView)[-1]
+    assert {each.leader for each in view.reports} == {old.id}
+    assert [each.is_behind for each in view.own.followers if each.id != old.id] == [False]

@@ -2,7 +2,12 @@
 
 from __future__ import annotations
 
+from collections import deque
+
+import pytest
+
 from tests.unit.telemetry.metrics.values import count_of, value_of
+from zetcd.actors.actor import RAFT
 from zetcd.actors.raft.metrics import RaftMetrics
 from zetcd.core.raft.status import CoreStatus
 from zetcd.messages.node import LeaderInfo, Role
@@ -70,9 +75,9 @@ def test_leadership() -> None:
 
 def test_bytes_and_failures_of_each_peer() -> None:
     metrics = new_metrics()
-    metrics.sent(HEARTBEAT, OTHER, 100, 1.0, is_sent=True)
-    metrics.sent(HEARTBEAT, OTHER, 100, 1.0, is_sent=False)
-    metrics.sent(ANSWER, THIRD, 7, 1.0, is_sent=True)
+    metrics.sent(HEARTBEAT, OTHER, 100, is_sent=True)
+    metrics.sent(HEARTBEAT, OTHER, 100, is_sent=False)
+    metrics.sent(ANSWER, THIRD, 7, is_sent=True)
     metrics.received(OTHER, 30, 1.0)
     found = metrics.samples(status_of(), 1.5)
     assert value_of(found, "etcd_network_peer_sent_bytes_total", "b") == 100
@@ -88,15 +93,32 @@ def test_bytes_and_failures_of_each_peer() -> None:
     assert value_of(later, "etcd_network_known_peers", "a", "a") == 1
 
 
-def test_the_way_of_a_heartbeat() -> None:
-    metrics = new_metrics()
-    metrics.record_heartbeat_response(ANSWER, OTHER, 1.0)
-    metrics.sent(HEARTBEAT, OTHER, 10, 1.0, is_sent=True)
-    metrics.record_heartbeat_response(ANSWER, OTHER, 1.25)
-    metrics.record_heartbeat_response(ANSWER, OTHER, 9.0)
-    found = metrics.samples(status_of(), 2.0)
-    assert count_of(found, ROUND_TRIP, "b") == 1
-    assert value_of(found, ROUND_TRIP, "b") == 0.25
+@pytest.mark.parametrize("seconds", [0.0, 0.4])
+def test_every_member_measures_round_trips_even_beyond_the_heartbeat_interval(cluster, seconds):
+    cluster.wall_seconds = cluster.clock.now
+    leader = cluster.start()
+    on_the_way = deque()
+
+    def delay():
+        frames, now = cluster.network.in_flight, cluster.clock.now()
+        on_the_way.extend((now + seconds / 2 - 1e-6, each) for each in frames)
+        frames.clear()
+        while on_the_way and on_the_way[0][0] <= now:
+            cluster.network.deliver(on_the_way.popleft()[1])
+
+    cluster.network_filter = delay
+    cluster.advance(10.0)
+    one, two = cluster.others(leader)
+    for node in (leader, one):
+        found, peer = node.raft.metrics(), f"{two.id:x}"
+        mean = value_of(found, ROUND_TRIP, peer) / count_of(found, ROUND_TRIP, peer)
+        assert mean == pytest.approx(seconds, abs=0.1)
+
+
+def test_a_member_without_its_log_has_no_leader(cluster):
+    node = cluster.nodes[0]
+    node.start(RAFT)
+    assert value_of(node.raft.metrics(), "etcd_server_has_leader") == 0
 
 
 def test_members_that_are_gone_are_not_shown() -> None:
