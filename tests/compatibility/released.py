@@ -34,11 +34,16 @@ def open_archive(*paths: str, revision: str = REVISION) -> tarfile.TarFile:
     return tarfile.open(fileobj=io.BytesIO(packed))
 
 
-def unpack(directory: Path, revision: str = REVISION) -> dict[str, str]:
-    """Extract a release's source code to ``directory``, and return the environment variables for running it."""
-    with open_archive("zetcd", "hatch_build.py", revision=revision) as archive:
+def extract(directory: Path, *paths: str, revision: str) -> None:
+    """Write ``paths``, or else all files, of the given release commit to ``directory``."""
+    with open_archive(*paths, revision=revision) as archive:
         archive.extraction_filter = getattr(tarfile, "fully_trusted_filter", None)
         archive.extractall(directory)
+
+
+def unpack(directory: Path, revision: str = REVISION) -> dict[str, str]:
+    """Extract a release's source code to ``directory``, and return the environment variables for running it."""
+    extract(directory, "zetcd", "hatch_build.py", revision=revision)
     subprocess.run([sys.executable, directory / "hatch_build.py"], check=True)
     # Without PYTHONSAFEPATH, the current source code in the working directory would take precedence.
     return {"PYTHONPATH": str(directory), "PYTHONSAFEPATH": "1"}

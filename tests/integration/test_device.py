@@ -12,7 +12,8 @@ import pytest
 
 from bench.systems.device import FILE_SYSTEMS, Device
 from tests.integration.cluster import PATIENCE_SECONDS, client_of, wait_until
-from tests.integration.devices import DeviceCluster, lose_power, require_devices, waiting_in_kernel
+from tests.integration.devices import DeviceCluster, require_devices, waiting_in_kernel
+from tests.rig.node import lose_power
 
 pytestmark = pytest.mark.integration
 

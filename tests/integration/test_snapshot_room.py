@@ -9,7 +9,8 @@ import grpc
 import pytest
 
 from tests.integration.cluster import PATIENCE_SECONDS
-from tests.integration.devices import DeviceCluster, member_device, require_devices
+from tests.integration.devices import DeviceCluster, require_devices
+from tests.rig.node import member_device
 from zetcd.client import Client
 from zetcd.config.sections import MIB
 from zetcd.errors import RetryClass, SnapshotUnavailable

@@ -17,11 +17,13 @@ import pytest
 
 from tests.integration.checkpointing import fact, frequent
 from tests.integration.cluster import PATIENCE_SECONDS, Cluster, Node, wait_until
-from tests.integration.devices import DeviceCluster, member_device, require_devices
-from tests.integration.memory_limits import Cgroup, place, under_limit
+from tests.integration.devices import DeviceCluster, require_devices
+from tests.integration.memory_limits import place, under_limit
 from tests.integration.slow_watchers import KEY, GrpcWatcher, JsonWatcher, NativeWatcher, read_all
 from tests.integration.stores import store_home
 from tests.moving_store import moving_store
+from tests.rig.cgroups import Cgroup
+from tests.rig.node import member_device
 from tests.robustness.faults.mounts import Tmpfs, mount_missing
 from zetcd.actors.apply.store_return import WAIT_SECONDS_MIN
 from zetcd.client import Client, put, version
@@ -204,7 +206,7 @@ def test_a_small_store_leaves_room_for_lists_and_a_backlog(
             node.device.heal()
         wait_until(node.is_serving, "it has caught up")
         assert_filled(client, store)
-        assert not group.has_killed()
+        assert not group.kills()
 
 
 @pytest.fixture
@@ -237,7 +239,7 @@ def test_a_follower_with_the_minimum_of_memory_survives_three_stalls(tmp_path, d
                 lambda last=last: node.is_serving() and fact(node, "wal-0", "last_index") >= last,
                 "the follower has written its backlog",
             )
-            assert not group.has_killed()
+            assert not group.kills()
 
 
 def test_a_store_that_outgrows_a_memory_limit_moves_to_the_disk(limited) -> None:
@@ -255,7 +257,7 @@ def test_a_store_that_outgrows_a_memory_limit_moves_to_the_disk(limited) -> None
         wait_until(lambda: place(node) == "memory", "a small store returns")
         assert_filled(client, 2)
     assert node.actors() == before
-    assert not group.has_killed()
+    assert not group.kills()
 
 
 def test_the_minimum_of_memory_holds_while_watchers_do_not_read(tmp_path: Path) -> None:
@@ -272,7 +274,7 @@ def test_the_minimum_of_memory_holds_while_watchers_do_not_read(tmp_path: Path) 
         read_all(watchers[-3:], revisions)
         read_all(watchers[:-3:50], revisions)
         assert node.actors() == before
-        assert not group.has_killed()
+        assert not group.kills()
 
 
 @pytest.mark.parametrize("kind", [GrpcWatcher, NativeWatcher])
@@ -300,7 +302,7 @@ def test_stalled_watchers_give_way_and_resume_without_a_gap(tmp_path: Path, kind
         with resumed.socket:
             read_all([resumed], revisions[1:])
         assert node.actors() == before
-        assert not group.has_killed()
+        assert not group.kills()
 
 
 def test_an_idle_store_gives_way_to_a_process_that_needs_the_memory(limited) -> None:
@@ -319,7 +321,7 @@ def test_an_idle_store_gives_way_to_a_process_that_needs_the_memory(limited) -> 
         fill(client, range(35, 37))
         assert_filled(client, 37)
     assert node.actors() == before
-    assert not group.has_killed()
+    assert not group.kills()
 
 
 def test_a_store_does_not_start_to_return_while_the_disk_is_stalled(tmp_path: Path) -> None:

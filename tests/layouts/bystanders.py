@@ -6,9 +6,9 @@ from contextlib import ExitStack
 from dataclasses import replace
 from pathlib import Path
 
-from tests.bystanders.process import Bystander, Observation, Spec
 from tests.layouts.deployment import Deployment
 from tests.layouts.verdict import Counts
+from tests.rig.bystanders import Bystander, Observation, Spec
 
 _SPEC = Spec(listed="listed/", watched=["quiet"])
 _LISTED_KEYS = 10

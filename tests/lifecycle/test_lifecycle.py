@@ -9,9 +9,9 @@ from pathlib import Path
 
 import pytest
 
-from tests.bystanders.process import bystanders_missing
 from tests.lifecycle.record import Record, value_of
 from tests.lifecycle.run import run_lifecycle
+from tests.rig.bystanders import bystanders_missing
 
 
 @pytest.mark.integration

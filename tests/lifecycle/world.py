@@ -19,11 +19,11 @@ from typing import Final, TypeVar
 
 import psutil
 
-from tests.bystanders.process import Bystanders, Spec
 from tests.certificates import Authority, Issued
 from tests.logs import whole_lines
 from tests.peer_security import member_certificate, peer_security
 from tests.ports import free_ports
+from tests.rig.bystanders import Bystanders, Spec
 from tests.surroundings.site import Site, SiteNode
 from zetcd.client import Client, ClientOptions
 from zetcd.client.web import TlsOptions
@@ -63,8 +63,7 @@ class Member(SiteNode):
         super().__init__(name, directory / name, free_ports(3))
         if site is not None:
             site.place(self)
-        self.peer_scheme = "https"
-        self.client_url = f"https://{self.host}:{self.client_port}"
+        self.client_scheme = self.peer_scheme = "https"
         self.is_paused = False
         #: The code of the finding that explains why clients cannot write through this member, or an empty string if
         #: they can.

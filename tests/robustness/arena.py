@@ -3,7 +3,6 @@
 from __future__ import annotations
 
 import random
-import sys
 import time
 from collections.abc import Mapping, Sequence
 from dataclasses import dataclass, field
@@ -12,9 +11,10 @@ from urllib.parse import urlsplit
 
 import psutil
 
-from tests.bystanders.process import Bystanders, Spec
 from tests.integration.cluster import Cluster, Node
 from tests.ports import free_ports
+from tests.rig.bystanders import Bystanders, Spec
+from tests.rig.systems import System
 from tests.robustness.checkers.hygiene import Footprint
 from tests.robustness.history import PREFIX
 from tests.robustness.proxy import Network, Place
@@ -79,13 +79,9 @@ class ArenaNode(SiteNode):
             setting.site.place(self)
         if setting.has_peer_tls or (setting.site is not None and setting.site.surroundings.tls):
             self.peer_scheme = "https"
-        self.data_dir_path = directory / "data"
-        #: A command prefix, such as ``strace``, to use when the node is restarted.
-        self.prefix: list[str] = []
-
-    @property
-    def data_dir(self) -> Path:
-        return self.data_dir_path
+        self.environment = setting.environment
+        if setting.programs is not None:
+            self.system = System("installed", zetcd=(str(setting.programs / "zetcd"),))
 
     @property
     def advertised_url(self) -> str:
@@ -104,16 +100,6 @@ class ArenaNode(SiteNode):
         if self.peer_scheme == "https":
             extra += "[peer-transport-security]\nauto-tls = true\n"
         super().write_config(initial_cluster, lines + extra)
-
-    def start(self) -> None:
-        programs = self._setting.programs
-        zetcd = [str(programs / "zetcd")] if programs else [sys.executable, "-m", "zetcd"]
-        self._supervise([*self.prefix, *zetcd], self._setting.environment)
-
-    @property
-    def has_ended(self) -> bool:
-        """Whether the node's supervisor has exited on its own or was never started."""
-        return self.process is None or self.process.poll() is not None
 
     def footprints(self) -> dict[str, Footprint]:
         """Return the current resource usage of each actor."""
@@ -147,7 +133,7 @@ class Arena(Cluster):
         ]
         self.nodes = list(self.arena_nodes)
         for number, path in setting.data_dirs.items():
-            self.arena_nodes[number].data_dir_path = path
+            self.arena_nodes[number].data_dir = path
         for number, path in setting.log_paths.items():
             self.nodes[number].log_path = path
         for number, prefix in setting.prefixes.items():

@@ -20,7 +20,7 @@ from pathlib import Path
 from typing import Final
 
 from tests import crashes
-from tests.bystanders.process import bystanders_missing
+from tests.rig.bystanders import bystanders_missing
 from tests.robustness.arena import Arena
 from tests.robustness.changes import Changes, Timeline, changes_of
 from tests.robustness.checkers.cluster_facts import check_cluster_facts

@@ -8,7 +8,7 @@ from pathlib import Path
 
 import pytest
 
-from tests.bystanders.process import Observation
+from tests.rig.bystanders import Observation
 from tests.robustness.changes import Timeline
 from tests.robustness.checkers.damaged_reads import incomplete_reads
 from tests.robustness.checkers.streamed_lists import check_lists

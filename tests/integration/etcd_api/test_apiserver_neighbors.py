@@ -94,4 +94,4 @@ def test_the_watch_stays_close_to_the_store(tmp_path, monkeypatch, bytes_per_sec
         print(f"the longest lag was {max(lags):.2f} s")
         assert max(lags) < LAG_SECONDS_MAX
         assert node.actors() == before
-        assert not group.has_killed()
+        assert not group.kills()

@@ -4,7 +4,7 @@ from __future__ import annotations
 
 from collections.abc import Iterable, Iterator, Sequence
 
-from tests.bystanders.process import Observation
+from tests.rig.bystanders import Observation
 from tests.robustness.changes import Timeline
 
 

@@ -14,7 +14,7 @@ import psutil
 from bench.systems.device import Device, device_missing
 from tests.compatibility.record import PREVIOUS_RELEASE
 from tests.compatibility.released import environment_of
-from tests.integration.devices import kill_processes, lose_power, member_device
+from tests.rig.node import kill_processes, lose_power, member_device
 from tests.robustness.arena import ArenaNode, ArenaSetting
 from tests.robustness.faults.fault import Fault, Stage
 from tests.robustness.faults.spare_segments import (

@@ -1,0 +1,121 @@
+"""The conditions under which a cluster can run. Each can meet any event, and any other condition."""
+
+from __future__ import annotations
+
+import contextlib
+import os
+from concurrent.futures import ThreadPoolExecutor
+from dataclasses import dataclass, field
+
+from bench.guard import Refused
+from bench.systems.network import PERFECT, Line, Network, network_missing
+from bench.systems.slow_disk import SlowDisk, require_slow_disks
+from tests.rig.cgroups import cgroup_missing
+from tests.rig.cluster import Cluster
+from tests.rig.faults import Fault
+from tests.rig.node import Node
+from tests.waiting import wait_until
+from zetcd.client import Client
+from zetcd.errors import ZetcdError
+from zetcd.messages.kv import PutRequest, TxnRequest, TxnResponse
+
+_WRITERS = 4
+_KEYS_PER_TRANSACTION = 125
+
+
+@dataclass
+class SlowSyncs(Fault):
+    """Every sync of every member takes this long, once the cluster has formed."""
+
+    ms: int = 300
+    _disks: list[SlowDisk] = field(default_factory=list, repr=False)
+    _is_slow: bool = field(default=False, repr=False)
+
+    def missing(self) -> str:
+        try:
+            require_slow_disks()
+        except Refused as error:
+            return str(error)
+        return ""
+
+    def equip(self, node: Node) -> None:
+        self._disks.append(node.slow_syncs())
+        self._disks[-1].delay(self.ms * self._is_slow)
+
+    def prepare(self, cluster: Cluster) -> None:
+        self._is_slow = True
+        for disk in self._disks:
+            disk.delay(self.ms)
+
+
+@dataclass
+class Link(Fault):
+    """Each member has a machine of its own. The calling thread moves to the clients' machine until `clean_up`."""
+
+    peers: Line
+    clients: Line = PERFECT
+    network: Network | None = field(default=None, repr=False)
+
+    def missing(self) -> str:
+        return network_missing()
+
+    def equip(self, node: Node) -> None:
+        if self.network is None:
+            self.network = self.resources.enter_context(Network(self.peers, home_line=self.clients))
+        node.place(self.network.machine())
+
+
+@dataclass
+class MemoryLimit(Fault):
+    """Each member has this much memory. With ``shared_mib``, it also has a ``/dev/shm`` of that size."""
+
+    mib: int = 512
+    shared_mib: int = 0
+
+    def missing(self) -> str:
+        return cgroup_missing()
+
+    def equip(self, node: Node) -> None:
+        node.limit_memory(self.mib << 20, self.shared_mib << 20)
+
+
+@dataclass
+class GrownStore(Fault):
+    """The store already holds many keys."""
+
+    keys: int = 200_000
+    value_bytes: int = 200
+
+    def prepare(self, cluster: Cluster) -> None:
+        def request(first: int) -> TxnRequest:
+            numbers = range(first, min(first + _KEYS_PER_TRANSACTION, self.keys))
+            puts = (PutRequest(b"grown/%08d" % n, os.urandom(self.value_bytes)) for n in numbers)
+            return TxnRequest(success=tuple(puts))
+
+        write_all(cluster, range(0, self.keys, _KEYS_PER_TRANSACTION), request)
+
+
+def write_all(cluster: Cluster, numbers: range, request) -> None:
+    """Commit the transaction ``request(number)`` for each number, repeating those that fail."""
+
+    def commits(number: int) -> object:
+        with contextlib.suppress(ZetcdError):
+            return client.call(request(number), TxnResponse)
+        return None
+
+    with (
+        Client(cluster.leader().endpoint, timeout=30) as client,
+        ThreadPoolExecutor(_WRITERS) as pool,
+    ):
+        list(pool.map(lambda each: wait_until(lambda: commits(each), "a write succeeds"), numbers))
+
+
+_THIN = Line(megabits=50)
+#: Copy a row with `copy.deepcopy` before giving it to a cluster.
+CONDITIONS: dict[str, tuple[Fault, ...]] = {
+    "healthy": (),
+    "slow-syncs": (SlowSyncs(ms=300),),
+    "thin-link": (Link(_THIN, clients=_THIN), MemoryLimit(mib=512)),
+    "distance": (Link(Line(round_trip_ms=80)),),
+    "grown-store": (GrownStore(),),
+}
