@@ -27,6 +27,7 @@ RELEASES: Final = {
     "0.7.0": "b7e9acbe",
     "0.8.0": "18724549",
     "0.9.0": "ca032bf3",
+    "0.10.0": "9914aed5",
 }
 PREVIOUS_RELEASE: Final = list(RELEASES)[-1]
 #: The releases that reject the current data formats.
@@ -53,7 +54,13 @@ RECORDED: Final = {
         "spare_segments",
     ),
 }
-RECORDED["0.7.0"] = RECORDED["0.8.0"] = RECORDED["0.9.0"] = (*RECORDED["0.6.0"], "reserves")
+RECORDED |= dict.fromkeys(("0.7.0", "0.8.0", "0.9.0", "0.10.0"), (*RECORDED["0.6.0"], "reserves"))
+
+
+def releases_since(first: str) -> list[str]:
+    """Return ``first`` and all later releases."""
+    names = list(RELEASES)
+    return names[names.index(first) :]
 
 
 def recorded(release: str, name: str) -> Path:

@@ -11,7 +11,7 @@ from typing import Any
 import pytest
 
 from tests.compatibility.directories import FixedCluster, contents_of, unpack
-from tests.compatibility.record import recorded
+from tests.compatibility.record import recorded, releases_since
 from tests.compatibility.restored import NAME as RESTORED
 from tests.integration.cluster import PATIENCE_SECONDS, Node, client_of
 from tests.integration.joining import join, new_node
@@ -66,12 +66,8 @@ def check_offline(node: Node, expected: dict[str, Any], scratch: Path) -> None:
         ("0.5.0", "three", 3, "killed"),
         ("0.6.0", "one", 1, "stopped"),
         ("0.6.0", "three", 3, "killed"),
-        ("0.7.0", "one", 1, "stopped"),
-        ("0.8.0", "one", 1, "stopped"),
-        ("0.9.0", "one", 1, "stopped"),
-        ("0.7.0", "three", 3, "killed"),
-        ("0.8.0", "three", 3, "killed"),
-        ("0.9.0", "three", 3, "killed"),
+        *[(each, "one", 1, "stopped") for each in releases_since("0.7.0")],
+        *[(each, "three", 3, "killed") for each in releases_since("0.7.0")],
     ],
 )
 def test_members_of_a_released_version_open_whole(

@@ -19,7 +19,7 @@ from tests.compatibility.features import (
     logged_in,
     run,
 )
-from tests.compatibility.record import OLDER_FORMATS, recorded
+from tests.compatibility.record import OLDER_FORMATS, recorded, releases_since
 from tests.integration.cluster import Cluster, Node, wait_until
 from zetcd.errors import LimitReached, PermissionDenied
 
@@ -65,12 +65,8 @@ def archive_options(directory: Path, monkeypatch: pytest.MonkeyPatch) -> list[st
         ("0.5.0", "encrypted", "killed"),
         ("0.6.0", "users", "killed"),
         ("0.6.0", "encrypted", "stopped"),
-        ("0.7.0", "users", "killed"),
-        ("0.8.0", "users", "killed"),
-        ("0.9.0", "users", "killed"),
-        ("0.7.0", "encrypted", "stopped"),
-        ("0.8.0", "encrypted", "stopped"),
-        ("0.9.0", "encrypted", "stopped"),
+        *[(each, "users", "killed") for each in releases_since("0.7.0")],
+        *[(each, "encrypted", "stopped") for each in releases_since("0.7.0")],
     ],
 )
 def test_a_member_opens_whole_and_its_rules_hold(
@@ -88,9 +84,7 @@ def test_a_member_opens_whole_and_its_rules_hold(
     run("zetcd", "check", "--from", "oldest", node.config_path)
 
 
-@pytest.mark.parametrize(
-    "release", ["0.2.0", "0.3.0", "0.4.0", "0.5.0", "0.6.0", "0.7.0", "0.8.0", "0.9.0"]
-)
+@pytest.mark.parametrize("release", releases_since("0.2.0"))
 @pytest.mark.parametrize("kind", ["users", "encrypted"])
 def test_an_archive_is_restored_whole(
     release: str, kind: str, tmp_path: Path, monkeypatch: pytest.MonkeyPatch
@@ -112,9 +106,7 @@ def test_an_archive_is_restored_whole(
         assert everything_of(node, release) | differs == expected | differs
 
 
-@pytest.mark.parametrize(
-    "release", ["0.2.0", "0.3.0", "0.4.0", "0.5.0", "0.6.0", "0.7.0", "0.8.0", "0.9.0"]
-)
+@pytest.mark.parametrize("release", releases_since("0.2.0"))
 def test_an_archive_is_continued_after_the_upgrade(release: str, tmp_path: Path) -> None:
     expected = unpack(recorded(release, "features"), "users-stopped", tmp_path)
     archive = tmp_path / "users-stopped" / ARCHIVE

@@ -8,14 +8,14 @@ import msgspec
 import pytest
 
 from tests.compatibility.operator_record import RECORD
-from tests.compatibility.record import recorded
+from tests.compatibility.record import recorded, releases_since
 from zetcd.operator.actions import DropAnnotation, Save
 from zetcd.operator.decide import decide
 from zetcd.operator.effects import facts
 from zetcd.operator.world import ObservedState
 
 
-@pytest.mark.parametrize("release", ["0.3.0", "0.4.0", "0.5.0", "0.6.0", "0.7.0", "0.8.0", "0.9.0"])
+@pytest.mark.parametrize("release", releases_since("0.3.0"))
 def test_the_record_of_a_released_operator_is_read_whole_and_moved_to_the_status(
     release: str,
 ) -> None:

@@ -9,7 +9,7 @@ from pathlib import Path
 import pytest
 
 from tests.compatibility.directories import unpack
-from tests.compatibility.record import recorded
+from tests.compatibility.record import recorded, releases_since
 from tests.compatibility.setup_files import SELECTION, VALUES
 from tests.integration.sites import Site
 from zetcd.errors import PermissionDenied
@@ -20,7 +20,7 @@ from zetcd.setup.secret import Stage, read_secret
 JOIN_SECRET, RECOVERY_FILE = Path("a/join.secret"), Path("a/recovery.secret")
 
 
-@pytest.fixture(autouse=True, params=["0.5.0", "0.6.0", "0.7.0", "0.8.0", "0.9.0"])
+@pytest.fixture(autouse=True, params=releases_since("0.5.0"))
 def expected(request, tmp_path, monkeypatch):
     found = unpack(recorded(request.param, "setup_files"), "site", tmp_path)
     monkeypatch.chdir(tmp_path / "site")
@@ -66,14 +66,14 @@ def test_a_recovery_file_restores_the_data_and_the_access_of_an_application():
         site.stop("c")
 
 
-@pytest.mark.parametrize("expected", ["0.6.0", "0.7.0", "0.8.0", "0.9.0"], indirect=True)
+@pytest.mark.parametrize("expected", releases_since("0.6.0"), indirect=True)
 def test_a_moved_archive_refuses_a_restore_and_names_its_new_place():
     advice = f"--archive {read_secret(JOIN_SECRET).archive.url}"
     Site(Path.cwd()).type("c", f"init --restore {RECOVERY_FILE} --archive old-archive", advice)
 
 
 @pytest.mark.integration
-@pytest.mark.parametrize("expected", ["0.6.0", "0.7.0", "0.8.0", "0.9.0"], indirect=True)
+@pytest.mark.parametrize("expected", releases_since("0.6.0"), indirect=True)
 def test_a_restore_may_be_repeated_only_with_its_recorded_options():
     site, restore = Site(Path.cwd()), f"init --restore {RECOVERY_FILE} --archive archive"
     site.type("c", restore)

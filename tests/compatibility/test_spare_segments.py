@@ -7,14 +7,14 @@ from contextlib import closing
 import pytest
 
 from tests.compatibility.directories import unpack
-from tests.compatibility.record import recorded
+from tests.compatibility.record import recorded, releases_since
 from tests.compatibility.reserves import RESERVE_NAMES
 from tests.compatibility.spare_segments import OPTIONS, RENAME_LOST, WAITING, append
 from zetcd.runtime.files.durable import OSFileSystem
 from zetcd.runtime.files.log_storage import open_log
 
 
-@pytest.mark.parametrize("release", ["0.6.0", "0.7.0", "0.8.0", "0.9.0"])
+@pytest.mark.parametrize("release", releases_since("0.6.0"))
 @pytest.mark.parametrize("name", [WAITING, RENAME_LOST])
 def test_a_log_with_a_spare_segment_keeps_its_entries_and_takes_more(release, name, tmp_path):
     expected = unpack(recorded(release, "spare_segments"), name, tmp_path)
@@ -25,7 +25,7 @@ def test_a_log_with_a_spare_segment_keeps_its_entries_and_takes_more(release, na
 
 @pytest.mark.parametrize("name", RESERVE_NAMES)
 def test_a_log_with_a_reserve_keeps_its_entries_and_takes_more(name, tmp_path):
-    for release in ("0.7.0", "0.8.0", "0.9.0"):
+    for release in releases_since("0.7.0"):
         expected = unpack(recorded(release, "reserves"), name, tmp_path / release)
         wal = tmp_path / release / name / "data/wal"
         assert set((wal / name).read_bytes()) == {0}

@@ -12,7 +12,7 @@ import pytest
 
 from tests.compatibility import released
 from tests.compatibility.directories import unpack
-from tests.compatibility.record import REVISION, recorded
+from tests.compatibility.record import REVISION, recorded, releases_since
 from tests.integration.checkpointing import last_opened
 from tests.integration.cluster import PATIENCE_SECONDS, Cluster
 from tests.robustness.faults.mounts import Tmpfs, mount_missing
@@ -33,7 +33,7 @@ def test_a_recorded_marker_whose_memory_is_gone_trusts_no_store(tmp_path: Path) 
 
 @pytest.mark.integration
 @pytest.mark.timeout(300)
-@pytest.mark.parametrize("release", ["0.4.0", "0.5.0", "0.6.0", "0.7.0", "0.8.0", "0.9.0"])
+@pytest.mark.parametrize("release", releases_since("0.4.0"))
 def test_each_release_uses_the_newest_store_and_never_a_stale_one(
     release: str, tmp_path: Path
 ) -> None:

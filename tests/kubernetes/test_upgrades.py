@@ -5,6 +5,7 @@ import time
 
 import pytest
 
+from tests.compatibility.record import releases_since
 from tests.kubernetes.release import LIMITED, Release
 from tests.kubernetes.rig.waiting import SECONDS
 from tests.kubernetes.steps import limit_memory, shared_claim, survive
@@ -13,7 +14,7 @@ from zetcd import __version__
 pytestmark = pytest.mark.kubernetes
 
 
-@pytest.mark.parametrize("release", ["0.3.0", "0.4.0", "0.5.0", "0.6.0", "0.7.0", "0.8.0", "0.9.0"])
+@pytest.mark.parametrize("release", releases_since("0.3.0"))
 def test_chart_and_members_go_up_and_back(namespace, image, released, release, writer):
     shared_claim(namespace)
     limit_memory(namespace, release)

@@ -5,7 +5,7 @@ from functools import partial
 
 import pytest
 
-from tests.compatibility.record import PREVIOUS_RELEASE
+from tests.compatibility.record import PREVIOUS_RELEASE, releases_since
 from tests.kubernetes.operator.managed import WAITS, install_definitions
 from tests.kubernetes.operator.steps import BACKUP, archive_claim, restored
 from tests.kubernetes.release import LIMITED, Release
@@ -102,10 +102,7 @@ def test_members_of_0_3_0_go_up_within_their_quota(
     limit_memory(namespace, "0.3.0")
     namespace.apply(archive_claim())
     new_operator(namespace).start()
-    images = {
-        each: released(each).image
-        for each in ("0.3.0", "0.4.0", "0.5.0", "0.6.0", "0.7.0", "0.8.0", "0.9.0")
-    }
+    images = {each: released(each).image for each in releases_since("0.3.0")}
     images[__version__] = image
     main.create(
         version="0.3.0", image=images.pop("0.3.0"), backup=BACKUP, pod={"resources": LIMITED}
