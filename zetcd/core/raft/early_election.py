@@ -52,15 +52,28 @@ def _is_cut_off(r: Raft, heartbeats: int) -> bool:
 
 
 def _test_disk(r: Raft) -> None:
-    """Repeat a small write until one is prompt. An idle member cannot otherwise know that its disk has stalled."""
+    """Repeat a small write until one is prompt, or until another could hold up a vote in the ordinary election.
+
+    An idle member cannot otherwise know that its disk has stalled.
+    """
     own = r.suspicion
     if own.is_disk_prompt or not r.persistence.is_state_durable(r):
         return
     if own.probed_at and r.fitness.now - own.probed_at <= r.options.heartbeat_ticks:
         own.is_disk_prompt = True
-    elif sync_probe.can_rewrite_log_id(r):
+    elif sync_probe.can_rewrite_log_id(r) and _has_time_for_test(r):
         sync_probe.rewrite_log_id(r)
         own.probed_at = r.fitness.now
+
+
+def _has_time_for_test(r: Raft) -> bool:
+    """Return whether a write that takes twice as long as the last one would end before anyone's timeout."""
+    return r.election_elapsed + 2 * r.fitness.write_ticks < r.options.election_ticks
+
+
+def has_tested_disk(r: Raft) -> bool:
+    """Return whether the latest write is a test of the disk, which began when the term and vote were durable."""
+    return r.suspicion.probed_at != 0 and r.leader != 0
 
 
 def take_turn(r: Raft) -> bool:

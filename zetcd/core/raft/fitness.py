@@ -61,7 +61,7 @@ class Fitness:
         "probed_at",
         "skipped_campaigns",
         "unfit_until",
-        "was_write_slow",
+        "write_ticks",
         "writes",
     )
 
@@ -77,9 +77,8 @@ class Fitness:
         self.confirmed_count = 0
         #: The tick at which that number last changed.
         self.confirmed_at: Ticks = 0
-        #: Whether the most recently confirmed write took more than half an election timeout. A slow write alone does
-        #: not trigger a leadership transfer.
-        self.was_write_slow = False
+        #: How long the most recently confirmed write took. A slow write alone does not trigger a leadership transfer.
+        self.write_ticks: Ticks = 0
         #: After a disk stall, the member is considered unfit to lead until this tick.
         self.unfit_until: Ticks = 0
         #: Number of ticks for which the backlog of unapplied entries has exceeded its limit.
@@ -113,7 +112,7 @@ def tick(r: Raft) -> None:
     if disk.confirmed_count != fitness.confirmed_count:
         fitness.confirmed_count = disk.confirmed_count
         fitness.confirmed_at = fitness.now
-        fitness.was_write_slow = unstable_ticks(r) > r.options.election_ticks // 2
+        fitness.write_ticks = unstable_ticks(r)
     while writes and writes[0][0] <= disk.confirmed_count:
         writes.popleft()
     if is_storage_stalled(r):

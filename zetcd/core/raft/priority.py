@@ -63,7 +63,8 @@ class Preference:
 
 def advertised(r: Raft) -> int:
     """Return this follower's advertised priority, or 0 if it is unfit to lead or its last write was slow."""
-    return r.options.priority if fitness.is_fit(r) and not r.fitness.was_write_slow else 0
+    was_write_slow = r.fitness.write_ticks > r.options.election_ticks // 2
+    return r.options.priority if fitness.is_fit(r) and not was_write_slow else 0
 
 
 def record_response(r: Raft, progress: Progress, priority: int) -> None:

@@ -24,7 +24,7 @@ from zetcd.core.raft import (
     replication,
 )
 from zetcd.core.raft.applying import ApplyTracker
-from zetcd.core.raft.early_election import Suspicion
+from zetcd.core.raft.early_election import Suspicion, has_tested_disk
 from zetcd.core.raft.fitness import Fitness
 from zetcd.core.raft.history import HistoryTracker
 from zetcd.core.raft.inflights import Inflights
@@ -401,7 +401,8 @@ def tick(r: Raft) -> None:
         # Reset the timer even if this member cannot campaign, so that it waits a full timeout before trying again.
         r.election_elapsed = 0
         r.extra_election_ticks = 0
-        if not fitness.should_skip_campaign(r) and r.persistence.is_state_durable(r):
+        is_durable = r.persistence.is_state_durable(r) or has_tested_disk(r)
+        if not fitness.should_skip_campaign(r) and is_durable:
             election.campaign_by_timeout(r)
         if r.role is Role.FOLLOWER:
             # Clear the unresponsive leader even though no campaign was started, so that this member can vote for other

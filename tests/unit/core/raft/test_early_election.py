@@ -110,6 +110,49 @@ def test_an_idle_follower_with_a_slow_or_stalled_disk_does_not_hurry(sync_ticks)
             absorb(node, outputs[number - sync_ticks])
 
 
+def on_slow_disk(node, sync_ticks, ticks):
+    """Let time pass, and return the ticks at which the node began a write, and those at which it campaigned."""
+    writes, campaigns = {}, []
+    for number in range(1, ticks + 1):
+        node.tick()
+        ready = node.ready()
+        if ready.append:
+            writes[number] = ready
+        if of_type(ready.messages, PreVote):
+            campaigns.append(number)
+        if number - sync_ticks in writes:
+            absorb(node, writes[number - sync_ticks])
+    return list(writes), campaigns
+
+
+@pytest.mark.parametrize("sync_ticks", range(HEARTBEAT + 1, 2 * TIMEOUT, 3))
+def test_a_test_of_the_disk_never_delays_the_ordinary_campaign(sync_ticks):
+    writes, campaigns = on_slow_disk(follower(), sync_ticks, TIMEOUT)
+    assert campaigns == [TIMEOUT]
+    assert writes[0] == HEARTBEAT
+    assert all(each + sync_ticks < TIMEOUT for each in writes[1:])
+
+
+def test_a_disk_that_is_known_to_be_very_slow_is_not_tested():
+    node = follower()
+    on_slow_disk(node, TIMEOUT // 2, TIMEOUT - 1)
+    hear_leader(node)
+    assert on_slow_disk(node, TIMEOUT // 2, TIMEOUT) == ([], [TIMEOUT])
+
+
+def test_a_follower_hurries_once_a_hiccup_of_its_disk_is_over():
+    node = follower()
+    on_slow_disk(node, 2 * HEARTBEAT, 3 * HEARTBEAT)
+    assert turns(node, 2 * HEARTBEAT)
+
+
+def test_a_vote_that_waits_behind_a_test_of_the_disk_still_holds_the_campaign_back():
+    node = follower()
+    on_slow_disk(node, 9 * TIMEOUT, 2 * HEARTBEAT)
+    node.step(Vote(3, 1, TERM + 1, 9, TERM, is_transfer=True))
+    assert on_slow_disk(node, 9 * TIMEOUT, 2 * TIMEOUT)[1] == []
+
+
 def test_a_follower_that_is_unfit_to_lead_only_grants():
     node = follower()
     node.set_fit(is_fit=False)
