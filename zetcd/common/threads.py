@@ -4,10 +4,10 @@ from __future__ import annotations
 
 import _thread
 import errno
+import queue
 import time
 import weakref
 from collections.abc import Callable
-from queue import SimpleQueue
 from typing import Final
 
 _RETRY_SECONDS: Final = 0.1
@@ -26,7 +26,8 @@ def start_thread(function: Callable[[], object]) -> None:
 
     `threading.Thread.start` would wait forever for a thread that lacks the memory for its first call.
     """
-    events: SimpleQueue[object] = SimpleQueue()
+    # Look the class up now, because gevent may have replaced it along with the threads since the import.
+    events: queue.SimpleQueue[object] = queue.SimpleQueue()
 
     def run(_token: _Token) -> None:
         events.put(None)

@@ -168,6 +168,9 @@ class Relay:
             raise ConnectionAbortedError
         try:
             if self._tls is not None:
+                if issubclass(ssl.SSLContext, type(self._tls)):
+                    # If gevent has patched since the context was made, only its subclass can wrap a socket.
+                    self._tls.__class__ = ssl.SSLContext
                 self._server = secure = self._tls.wrap_socket(
                     plain, server_hostname=self._server_name, do_handshake_on_connect=False
                 )
