@@ -140,7 +140,11 @@ _GLOBALS: Final[tuple[tuple[str, object, str], ...]] = (
     ("write-out", str, "output format (fields, json, simple, table)"),
     ("hex", bool, "print byte strings as hex encoded strings"),
     ("debug", bool, "print the effective global flags to stderr"),
-    ("dial-timeout", duration, "timeout for connecting to each endpoint"),
+    (
+        "dial-timeout",
+        duration,
+        "timeout for connecting to each endpoint; with 0s, the endpoints share the command timeout",
+    ),
     ("command-timeout", duration, "timeout for short-running commands"),
     ("keepalive-time", duration, "ignored, because the server controls keepalive pings"),
     ("keepalive-timeout", duration, "ignored, because the server controls keepalive pings"),
@@ -183,6 +187,10 @@ _GLOBALS: Final[tuple[tuple[str, object, str], ...]] = (
 _SHORT: Final = {"write-out": "-w", "discovery-srv": "-d"}
 #: The default timeout for operations whose duration depends on the store size. Overridden by --command-timeout.
 _LONG_SECONDS: Final = 600.0
+#: The commands that work in etcdctl with ``--command-timeout=0s``, because they ignore that flag.
+_WITHOUT_DEADLINE: Final = frozenset(
+    ("check", "elect", "lock", "make-mirror", "role", "txn", "user", "watch")
+) | {"lease keep-alive", "lease list", "lease timetolive"}
 _NOT_IMPLEMENTED: Final = ("discovery_srv", "discovery_srv_name")
 _TLS: Final = ("cert", "key", "cacert", "insecure_skip_tls_verify")
 
@@ -224,6 +232,24 @@ class Cli:
                 elif name in ("password", "auth_jwt_token") and value:
                     value = "(hidden)"
                 sys.stderr.write(f"{_PREFIX}{name.upper()}={value}\n")
+        self._replace_zero_timeouts()
+
+    def _replace_zero_timeouts(self) -> None:
+        """Follow etcdctl, where zero is no limit for connecting, but a deadline that has passed for a command."""
+        flags, defaults = self.flags, Flags()
+        if flags.command_timeout <= 0:
+            context = click.get_current_context()
+            words = context.command_path.removeprefix(context.find_root().command_path).split()
+            if _WITHOUT_DEADLINE.isdisjoint((words[0], " ".join(words))):
+                raise CtlError(
+                    f"context deadline exceeded: --command-timeout is {flags.command_timeout:g}s, "
+                    "but this command needs a positive one"
+                )
+            flags.command_timeout = defaults.command_timeout
+        if flags.dial_timeout <= 0:
+            # Endpoints are tried in turn, so a silent one must leave time for the others.
+            share = flags.command_timeout / (flags.endpoints.count(",") + 1)
+            flags.dial_timeout = max(share, defaults.dial_timeout)
 
     def _connection_flags(self) -> Flags:
         """Return the connection flags, with defaults filled in from the profile.
