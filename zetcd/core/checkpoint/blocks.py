@@ -19,6 +19,7 @@ import zstandard
 
 from zetcd.common.keys.encryption import EncryptionKeys, key_of
 from zetcd.common.scalars import Index
+from zetcd.core.mvcc.compression import compress, raise_if_out_of_memory
 from zetcd.errors import CorruptCheckpoint, DamagedCiphertext
 
 _FIELDS: Final = struct.Struct(">II")
@@ -45,7 +46,7 @@ class BlockWriter:
 
     def encode(self, block: Block) -> bytes:
         """Encode the next block and return the bytes to append to the file."""
-        compressed = self._compressor.compress(msgspec.msgpack.encode(block))
+        compressed = compress(self._compressor, msgspec.msgpack.encode(block))
         body = self._keys.encrypt(compressed, _block_id(self._index, self._count))
         self._count += 1
         fields = _FIELDS.pack(len(body), google_crc32c.value(body))
@@ -68,6 +69,7 @@ def decode_blocks(chunks: Iterable[bytes], index: Index, keys: EncryptionKeys) -
             compressed = keys.decrypt(body, _block_id(index, number))
             block = _DECODER.decode(decompressor.decompress(compressed))
         except (DamagedCiphertext, zstandard.ZstdError, msgspec.DecodeError) as error:
+            raise_if_out_of_memory(error)
             raise CorruptCheckpoint(f"cannot decode block {number}: {error}") from None
         yield block
 

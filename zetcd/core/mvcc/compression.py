@@ -36,6 +36,21 @@ def is_compressed(record: bytes) -> bool:
     return len(record) > 0 and record[0] == COMPRESSED
 
 
+def raise_if_out_of_memory(error: Exception) -> None:
+    """Raise MemoryError for a failed allocation in zstd, which reports it with the same class as damaged data."""
+    if isinstance(error, zstandard.ZstdError) and "Allocation error" in str(error):
+        raise MemoryError(str(error)) from error
+
+
+def compress(compressor: zstandard.ZstdCompressor, data: bytes) -> bytes:
+    """Return the zstd frame for ``data``."""
+    try:
+        return compressor.compress(data)
+    except zstandard.ZstdError as error:
+        raise_if_out_of_memory(error)
+        raise
+
+
 def compress_record(record: bytes) -> bytes:
     """Compress a record if compression is worthwhile.
 
@@ -45,7 +60,7 @@ def compress_record(record: bytes) -> bytes:
     if is_compressed(record):
         return record
     at: int = HEADER_BYTES + unpack_header(record)[4]
-    frame = _COMPRESSOR.compress(record[at:])
+    frame = compress(_COMPRESSOR, record[at:])
     if 8 * (at + len(frame)) > 7 * len(record) or len(record) - at > RATIO_MAX * len(frame):
         return record
     return _PREFIX.pack(COMPRESSED, google_crc32c.value(record)) + record[:at] + frame
@@ -61,7 +76,8 @@ def decompress_record(record: bytes) -> bytes | None:
         if not 0 < zstandard.frame_content_size(frame) <= RATIO_MAX * len(frame):
             return None
         plain = head + _DECOMPRESSOR.decompress(frame)
-    except (struct.error, zstandard.ZstdError):
+    except (struct.error, zstandard.ZstdError) as error:
+        raise_if_out_of_memory(error)
         return None
     return plain if google_crc32c.value(plain) == plain_checksum(record) else None
 

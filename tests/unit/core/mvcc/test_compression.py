@@ -1,5 +1,7 @@
 """Tests for records with compressed values."""
 
+import subprocess
+import sys
 from random import Random
 
 import pytest
@@ -49,3 +51,29 @@ def test_damage_never_gives_another_record():
             None,
             RECORD,
         )
+
+
+SHORTAGE = """
+import os, resource, zstandard
+from zetcd.core.mvcc.compression import compress_record, decompress_record
+from zetcd.core.mvcc.record import pack_header
+
+record = pack_header(2, 1, 0, 0, 0) + os.urandom(1 << 18).hex().encode()
+hard, causes = resource.getrlimit(resource.RLIMIT_AS)[1], set()
+for room in range(0, 1 << 22, 1 << 16):
+    used = int(open("/proc/self/statm").read().split()[0]) * resource.getpagesize()
+    resource.setrlimit(resource.RLIMIT_AS, (used + room, hard))
+    try:
+        assert decompress_record(compress_record(record)) == record
+    except MemoryError as error:
+        causes.add(type(error.__cause__))
+    resource.setrlimit(resource.RLIMIT_AS, (hard, hard))
+assert zstandard.ZstdError in causes
+"""
+
+
+def test_a_failed_allocation_in_zstd_is_a_lack_of_memory():
+    # With a fixed threshold, the allocator maps each large block anew, so that the limit applies to it.
+    command = ["env", "MALLOC_MMAP_THRESHOLD_=16384", sys.executable, "-c", SHORTAGE]
+    done = subprocess.run(command, capture_output=True, text=True, check=False)
+    assert (done.returncode, done.stderr) == (0, "")
