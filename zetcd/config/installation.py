@@ -6,10 +6,11 @@ The member's user cannot read ``join.secret``, so the setup commands derive ``ar
 from __future__ import annotations
 
 import re
+from collections.abc import Callable
 from pathlib import Path
 from typing import Final, NamedTuple
 
-from zetcd.common.environment_file import assignments
+from zetcd.common.environment_file import Assignment, assignments
 from zetcd.common.saved_text import plain_text
 from zetcd.config.loading import read_saved
 from zetcd.config.tree import Config
@@ -20,6 +21,7 @@ CREDENTIALS_NAME: Final = "archive.env"
 TARGET_NAME: Final = "archive-target.env"
 URL_VARIABLE: Final = "ZETCD_ARCHIVE"
 RECIPIENT_VARIABLE: Final = "ZETCD_ARCHIVE_RECIPIENT"
+_TARGET_VARIABLES: Final = (URL_VARIABLE, RECIPIENT_VARIABLE)
 #: The folder in the archive that holds the cluster's encrypted keys.
 KEYS_FOLDER: Final = "setup/"
 #: The suffix of the note that a moved archive leaves in that folder. The note contains the new URL, encrypted.
@@ -56,12 +58,28 @@ def comment_warnings(text: str, file: Path) -> list[str]:
     ]
 
 
-def archive_target(directory: Path) -> ArchiveTarget | None:
-    """Return the archive's target, or None if no command of this release has recorded it yet."""
+def archive_target(
+    directory: Path, warn: Callable[[str], object] = lambda _: None
+) -> ArchiveTarget | None:
+    """Return the archive's target, or None if it was never recorded or, as ``warn`` is told, cannot be read."""
+    file = directory / TARGET_NAME
     try:
-        text = plain_text(read_saved(directory / TARGET_NAME))
-        found = assignments(text, "ZETCD_")
-        values = {each.name: each.value for each in found if each.is_portable and not each.rest}
-        return ArchiveTarget(values[URL_VARIABLE], values[RECIPIENT_VARIABLE])
-    except (OSError, ValueError, KeyError):
+        text = plain_text(read_saved(file))
+        found = {each.name: each for each in assignments(text, "ZETCD_") if each.is_portable}
+        return ArchiveTarget(*(_value(text, found, name) for name in _TARGET_VARIABLES))
+    except FileNotFoundError:
         return None
+    except (OSError, ValueError) as error:
+        warn(f"cannot read {file}: {error}")
+        return None
+
+
+def _value(text: str, found: dict[str, Assignment], name: str) -> str:
+    """Return a variable's value without the comment that follows it, as a shell reads it."""
+    each = found.get(name)
+    if each is None:
+        raise ValueError(f"no line begins with {name}=")
+    is_comment = each.rest.startswith("#") and text[each.end] in " \t"
+    if each.bare.startswith(("'", '"')) or (each.rest and not is_comment):
+        raise ValueError(f"the value of {name} has a stray quote")
+    return re.split(r"[ \t]+#", each.bare)[0] or each.value

@@ -138,7 +138,29 @@ def test_a_path_or_a_target_is_not_cut_at_a_quote(host):
     assert (profile["key"], profile["cert"]) == ("/a", '/a"b')
     target = host.directory / "archive-target.env"
     target.write_text(target.read_text().replace('"\n', '"/b\n'))
-    assert archive_target(host.directory) is None
+    warnings = []
+    assert archive_target(host.directory, warnings.append) is None
+    assert str(target) in warnings[0]
+
+
+@pytest.mark.parametrize(
+    ("written", "url"),
+    [
+        ('"/a #1" # moved', "/a #1"),
+        ("'/a'\t#", "/a"),
+        ('/a#1  # it\'s "new"', "/a#1"),
+        ('"/a"#1', None),
+        ('"/a', None),
+        ("'/a", None),
+    ],
+)
+def test_a_target_is_read_as_a_shell_reads_it_or_causes_a_warning(tmp_path, written, url):
+    warnings = []
+    assert (archive_target(tmp_path, warnings.append), warnings) == (None, [])
+    text = f'ZETCD_ARCHIVE={written}\nZETCD_ARCHIVE_RECIPIENT="age1"\n'
+    (tmp_path / "archive-target.env").write_text(text)
+    assert archive_target(tmp_path, warnings.append) == (url and (url, "age1"))
+    assert len(warnings) == (url is None)
 
 
 def test_a_credential_is_never_guessed(host):

@@ -6,6 +6,7 @@ These are ``run``, ``end``, ``choose``, ``key``, ``now``, ``mark`` and ``prune``
 from __future__ import annotations
 
 import time
+from functools import cache
 from pathlib import Path
 from typing import TYPE_CHECKING, Any, Final
 
@@ -133,12 +134,12 @@ def run_command(**given: Any) -> None:  # noqa: ANN401 - click has checked each 
             given["url"], "", given["identity"], key_file, given["may_ask_metadata"]
         )
         source = source._replace(caller_retries=not given["once"])
-        store, options = _destination(config, source, given["recipients"], options)
-        keys = source.keys(given["recipients"])
         level = "warn" if given["once"] else config.log_level
         telemetry.configure_process(
             level=level, log_format=config.log_format, node=config.name, actor="backup"
         )
+        store, options = _destination(config, source, given["recipients"], options)
+        keys = source.keys(given["recipients"])
         if not given["once"]:
             follow(config, store, keys, options)
             return
@@ -156,7 +157,9 @@ def _destination(
     from zetcd.config.installation import archive_target, setup_directory  # noqa: PLC0415
 
     directory = setup_directory(config)
-    store = mounted_archive(source.url, archive_target(directory) if directory else None)
+    store = mounted_archive(
+        source.url, archive_target(directory, _warn_of_target) if directory else None
+    )
     # Resolving the path of a dead mount would block, and the recorded URL is canonical already.
     store, url = (
         (store, source.url) if store else (source.store("--to"), destination_of(source.url))
@@ -165,9 +168,22 @@ def _destination(
         return store, options._replace(destination=url)
 
     def check(cluster_id: int) -> str:
-        return why_unrestorable(store, (url, recipients), archive_target(directory), cluster_id)
+        target = archive_target(directory, _warn_of_target)
+        return why_unrestorable(store, (url, recipients), target, cluster_id)
 
     return store, options._replace(destination=url, why_unrestorable=check)
+
+
+@cache
+def _warn_of_target(error: str) -> None:
+    """Log each reason once, although the file is read for every check."""
+    import structlog  # noqa: PLC0415
+
+    structlog.get_logger().warning(
+        "the archive's location and key are not checked",
+        error=error,
+        mend='correct the file, so that each line reads NAME="value"',
+    )
 
 
 @click.command("end")
