@@ -41,6 +41,7 @@ from zetcd.runtime.files.etcd_files import refuse_etcd_data
 from zetcd.runtime.files.given_directories import prepare_directory
 from zetcd.runtime.files.runtime_directory import (
     DataDirectory,
+    clear_fallback_sockets,
     clear_sockets,
     remove_runtime_dir,
     socket_directory,
@@ -242,7 +243,9 @@ def _supervise(
     prepare_directory(Path(config.wal_dir), "wal-dir")
     if is_overwritten(_parts(config)):
         roll_back_to_copy(MemberPaths.of_config(config))
-    runtime_dir = socket_directory(Path(config.runtime_dir), fallback_runtime_dir(config))
+    spare = fallback_runtime_dir(config)
+    clear_fallback_sockets(spare)
+    runtime_dir = socket_directory(Path(config.runtime_dir), spare)
     config = replace(config, runtime_dir=str(runtime_dir))
     clear_sockets(runtime_dir)
     tokens_of(config, follows_files=False)

@@ -314,6 +314,7 @@ def _runtime_dir(data_dir: Path) -> Path:
 
 
 def _short_runtime_dir(data_dir: Path) -> Path:
+    # Installed kubeadm manifests contain this path, so it must never change.
     digest = hashlib.sha256(os.fsencode(data_dir)).hexdigest()[:16]
     try:
         temporary = tempfile.gettempdir()

@@ -89,9 +89,13 @@ def socket_directory(wanted: Path, spare: Path | None) -> Path:
 def _restore_permissions(path: Path) -> None:
     """Restore private permissions on a directory owned by this user, in case a volume manager relaxed them."""
     with contextlib.suppress(OSError):
-        found = path.lstat()
-        if stat.S_ISDIR(found.st_mode) and found.st_uid == os.geteuid():
+        if _is_own_directory(path):
             path.chmod(DIRECTORY_MODE)
+
+
+def _is_own_directory(path: Path) -> bool:
+    found = path.lstat()
+    return stat.S_ISDIR(found.st_mode) and found.st_uid == os.geteuid()
 
 
 def _try_socket(directory: Path) -> None:
@@ -152,6 +156,17 @@ def clear_sockets(runtime_dir: Path) -> None:
     for each in sorted(runtime_dir.iterdir()):
         if stat.S_ISSOCK(each.lstat().st_mode):
             each.unlink()
+
+
+def clear_fallback_sockets(spare: Path | None) -> None:
+    """Remove leftover sockets from the fallback directory, if this user owns it. The caller must hold the lock.
+
+    The patch for kubeadm's pod mounts a directory over ``<data-dir>/run``, and makes the hidden directory available
+    at this path. A socket that a killed member left there would make kubeadm's backup fail.
+    """
+    with contextlib.suppress(OSError):
+        if spare is not None and _is_own_directory(spare):
+            clear_sockets(spare)
 
 
 def remove_runtime_dir(runtime_dir: Path) -> None:
