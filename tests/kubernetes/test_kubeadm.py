@@ -115,6 +115,38 @@ def test_the_patch_keeps_a_large_store_in_memory(alone):
     assert json.loads(alone.kubectl("get", "--raw", f"{path}/{name}"))["binaryData"] == data
 
 
+def sockets_in_data_directory(machine):
+    return machine.run("find", "/var/lib/etcd", "-type", "s").stdout.split()
+
+
+def test_the_patch_keeps_sockets_out_of_the_backup_and_the_archiver_follows(alone):
+    control, (block,) = alone.machine("control1"), PAGE["Upgrade"]
+    shells = Shells(alone, ["control1"], ZETCD, ZETCD)
+    plain = block.script.partition("\n")[2]
+
+    def check(name, *, has_sockets):
+        assert bool(sockets_in_data_directory(control)) == has_sockets
+        troubleshoot(control, "run zetcd status --data-dir /var/lib/etcd")
+        status = (
+            "exec",
+            "--namespace=kube-system",
+            "etcd-backup-control1",
+            "--",
+            "zetcd",
+            "status",
+        )
+        until(lambda: alone.kubectl(*status, "--data-dir=/var/lib/etcd", check=False), "the member")
+        until(lambda: alone.kubectl("create", "configmap", name, check=False), "a write")
+        await_key(f"/registry/configmaps/default/{name}")
+
+    with archiving(alone) as await_key:
+        check("patched", has_sockets=False)
+        shells.type(block._replace(script=plain.replace("--patches", "#")))
+        check("forgotten", has_sockets=True)
+        shells.type(block)
+        check("patched-again", has_sockets=False)
+
+
 def troubleshoot(machine, script):
     """Run a script in the shell that the "Troubleshooting" section prepares, and return the output."""
     (block,) = PAGE["Troubleshooting"]

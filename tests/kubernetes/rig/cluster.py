@@ -116,8 +116,9 @@ class Rig:
         machine = self._boot_node(name)
         for image, aliases in self._control_images.items():
             self._import(machine, image, *aliases)
-        (patch,) = chapters((DOCS / "kubeadm.md").read_text())["Keep the store in memory"]
-        machine.run("bash", "-ec", patch.script)
+        page = chapters((DOCS / "kubeadm.md").read_text())
+        for title in ("Keep the store in memory", "Keep sockets out of the data directory"):
+            machine.run("bash", "-ec", page[title][0].script)
         return machine
 
     def join(self, *names):

@@ -18,6 +18,7 @@ from zetcd.runtime.files.runtime_directory import (
     INCARNATIONS_RESERVED,
     UNFINISHED_NAME,
     DataDirectory,
+    clear_fallback_sockets,
     clear_sockets,
     make_private_directory,
     remove_runtime_dir,
@@ -92,6 +93,20 @@ def test_a_directory_for_sockets_that_a_person_named_stays_as_it_is(short_path: 
     wanted.chmod(0o755)
     with pytest.raises(DataDirMismatch, match="run: chmod 700"):
         socket_directory(wanted, None)
+
+
+def test_the_fallback_directory_is_cleared_but_not_through_a_link(short_path: Path) -> None:
+    spare, link = short_path / "spare", short_path / "link"
+    spare.mkdir()
+    link.symlink_to(spare)
+    (spare / "file").touch()
+    with socket.socket(socket.AF_UNIX) as left:
+        left.bind(str(spare / "control"))
+    for other in (link, short_path / "missing", None):
+        clear_fallback_sockets(other)
+    assert (spare / "control").is_socket()
+    clear_fallback_sockets(spare)
+    assert [each.name for each in spare.iterdir()] == ["file"]
 
 
 def test_a_restore_that_was_interrupted_is_no_data_directory(tmp_path: Path) -> None:
