@@ -22,8 +22,9 @@ KEY = b"a"
 class SocketWatcher:
     """Watches a key, and records the revisions of its events."""
 
-    def __init__(self, url: str, start_revision: int, key: bytes = KEY) -> None:
+    def __init__(self, url: str, start_revision: int, key: bytes = KEY, end: bytes = b"") -> None:
         self.key = key
+        self.end = end
         self.socket = socket.socket()
         # With loopback's usual sizes, the kernel would buffer megabytes for each connection.
         self.socket.setsockopt(socket.SOL_SOCKET, socket.SO_RCVBUF, 16 * 1024)
@@ -54,7 +55,11 @@ class GrpcWatcher(SocketWatcher):
     def begin(self, start_revision):
         self.body = bytearray()
         request = pb.WatchRequest(
-            create_request={"key": self.key, "start_revision": start_revision}
+            create_request={
+                "key": self.key,
+                "range_end": self.end,
+                "start_revision": start_revision,
+            }
         )
         self.socket.sendall(
             frames.PREFACE
@@ -84,6 +89,7 @@ class JsonWatcher(SocketWatcher):
             {
                 "create_request": {
                     "key": b64encode(self.key).decode(),
+                    "range_end": b64encode(self.end).decode(),
                     "start_revision": start_revision,
                 }
             }
@@ -115,7 +121,9 @@ class NativeWatcher(SocketWatcher):
             self.buffer += received
         del self.buffer[:64]
         self.send(FrameType.HELLO, 0, encode(ClientHello()))
-        self.send(FrameType.WATCH, 1, encode(WatchCreateRequest(1, self.key, b"", start_revision)))
+        self.send(
+            FrameType.WATCH, 1, encode(WatchCreateRequest(1, self.key, self.end, start_revision))
+        )
 
     def send(self, kind, request_id, body=b""):
         frame = pack_frame(kind, request_id, body)

@@ -285,7 +285,8 @@ def test_stalled_watchers_give_way_and_resume_without_a_gap(tmp_path: Path, kind
         url = node.endpoint if kind is NativeWatcher else f"http://{node.host}:{node.client_port}"
         client = stack.enter_context(client_of(node))
         revisions = [client.put(KEY, b"").header.revision]
-        watchers = [kind(url, revisions[0]) for _ in range(500)]
+        # With a range each, they also take the reserve, and so are dropped after the shortest pause.
+        watchers = [kind(url, revisions[0], KEY, KEY + b"%d" % at) for at in range(500)]
         for each in watchers:
             stack.enter_context(each.socket)
         read_all(watchers, revisions)

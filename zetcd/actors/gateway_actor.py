@@ -187,7 +187,12 @@ def build(setting: ActorContext) -> tuple[Actor, Sequence[Pollable]]:
             raise PortInUse(f"listen-native-client-urls {' or '.join(urls)}") from error
         raise
     options = gateway_options(config, address, mailbox.incarnation, Memory().limit_bytes())
-    core = NativeGateway(options, setting.clock.now(), disconnect=socket.connections.disconnect)
+    core = NativeGateway(
+        options,
+        setting.clock.now(),
+        disconnect=socket.connections.disconnect,
+        socket_bytes=socket.connections.socket_bytes,
+    )
     doors = [] if socket.zap_handler is None else [socket.zap_handler]
     return NativeGatewayActor(setting, core, socket, keys), [socket, socket.connections, *doors]
 

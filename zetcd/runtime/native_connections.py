@@ -7,7 +7,10 @@ closed before another connection can receive its responses or events.
 
 from __future__ import annotations
 
+import fcntl
 import struct
+import sys
+import termios
 import uuid
 from collections.abc import Callable
 from contextlib import suppress
@@ -76,6 +79,13 @@ class Connections:
         """Record the connection on which a HELLO arrived."""
         self._by_descriptor.setdefault(descriptor, set()).add(routing_id)
         self._latest[routing_id] = descriptor
+
+    def socket_bytes(self, routing_id: bytes) -> int:
+        """Return how much of the kernel's output a client has yet to acknowledge, or 0 if its connection is gone."""
+        with suppress(KeyError, OSError):
+            queued = fcntl.ioctl(self._latest[routing_id], termios.TIOCOUTQ, bytes(4))
+            return int.from_bytes(queued, sys.byteorder)
+        return 0
 
     def disconnect(self, routing_id: bytes) -> None:
         """Reset a client's connection. Nothing else makes ZeroMQ and the kernel discard its queued output."""

@@ -25,12 +25,13 @@ pytestmark = [
     pytest.mark.skipif(not shutil.which(APISERVER), reason="needs kube-apiserver: make clients"),
 ]
 PATH = "/api/v1/namespaces/default/configmaps"
+OWN_KEY = b"/registry/configmaps/default/map-0"
 #: The documented bound, which is the subject of this test.
 LAG_SECONDS_MAX = 5
 
 
 @contextmanager
-def slow_watchers(url, key, start_revision, bytes_per_second):
+def slow_watchers(url, keys, start_revision, bytes_per_second):
     """Run 200 watchers. Those that read notice when they are dropped, and start again."""
 
     def trickle():
@@ -42,9 +43,9 @@ def slow_watchers(url, key, start_revision, bytes_per_second):
                         each.socket.recv(bytes_per_second // 4)
                 except ConnectionError:
                     each.socket.close()
-                    watchers[at] = GrpcWatcher(url, start_revision, key)
+                    watchers[at] = GrpcWatcher(url, start_revision, each.key)
 
-    watchers = [GrpcWatcher(url, start_revision, key) for _ in range(200)]
+    watchers = [GrpcWatcher(url, start_revision, keys[at % len(keys)]) for at in range(200)]
     stop = threading.Event()
     thread = threading.Thread(target=trickle)
     thread.start()
@@ -71,9 +72,17 @@ def lag_of_write(apiserver, name, size):
     return time.monotonic() - started
 
 
-@pytest.mark.parametrize("key", [KEY, b"/registry/configmaps/default/map-0"], ids=["other", "same"])
-@pytest.mark.parametrize("bytes_per_second", [0, 20_000])
-def test_the_watch_stays_close_to_the_store(tmp_path, monkeypatch, bytes_per_second, key):
+@pytest.mark.parametrize(
+    ("bytes_per_second", "keys"),
+    [
+        pytest.param(0, [KEY], id="stalled-other"),
+        pytest.param(20_000, [KEY], id="trickling-other"),
+        pytest.param(0, [b"%d" % at for at in range(40)], id="stalled-many"),
+        pytest.param(0, [OWN_KEY], id="stalled-same"),
+        pytest.param(20_000, [OWN_KEY], id="trickling-same"),
+    ],
+)
+def test_the_watch_stays_close_to_the_store(tmp_path, monkeypatch, bytes_per_second, keys):
     monkeypatch.chdir(tmp_path)
     cluster = Cluster(tmp_path, 1)
     with under_limit(cluster, 512 * MIB) as (node, group), ExitStack() as stack:
@@ -82,8 +91,10 @@ def test_the_watch_stays_close_to_the_store(tmp_path, monkeypatch, bytes_per_sec
         apiserver = stack.enter_context(running_apiserver(f"--etcd-servers={url}"))
         client = stack.enter_context(client_of(cluster))
         revision = client.put(KEY, b"").header.revision
-        stack.enter_context(slow_watchers(url, key, revision + 1, bytes_per_second))
+        stack.enter_context(slow_watchers(url, keys, revision + 1, bytes_per_second))
         wait_until(lambda: int(node.actor("watch-0").facts["streams"]) > 240, "they all watch")
+        for key in keys[1:]:
+            client.put(key, bytes(800_000))
         lags = []
         for number, size in enumerate([800_000, 10, 200_000] * 20):
             if number % 10 == 0:

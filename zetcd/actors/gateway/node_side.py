@@ -331,7 +331,7 @@ class GatewayActor(Actor, Generic[G]):
                 on_timed(StoreReplaced, self._on_store_replaced),
                 on(SyncStall, self._on_sync_stall),
                 on(WatchPositions, self._on_positions),
-                on_timed(WatchRoomWanted, self._on_room_wanted),
+                on(WatchRoomWanted, self._on_room_wanted),
                 on_timed(TrafficQuery, self._on_traffic_query),
             )
         )
@@ -387,8 +387,8 @@ class GatewayActor(Actor, Generic[G]):
     def _on_positions(self, positions: WatchPositions) -> None:
         self._core.watches.record_positions(positions)
 
-    def _on_room_wanted(self, wanted: WatchRoomWanted, now: float) -> None:
-        self._core.watches.unread.make_room(wanted.body_bytes, now)
+    def _on_room_wanted(self, wanted: WatchRoomWanted) -> None:
+        self._core.watches.unread.make_room(wanted.body_bytes)
 
     def _on_repairing(self, repairing: Repairing, now: float) -> None:
         self._core.service.serving_state.record_repair(repairing.part or "")

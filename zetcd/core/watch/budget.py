@@ -54,9 +54,11 @@ class Budget:
         least = min(SHARE_BYTES_MIN, self.small_bytes(sessions_count))
         return max(least, (self.bytes_max // 2 - self.used_bytes) // 16)
 
-    def admits(self, size: int, unread_bytes: int, sessions_count: int, *, is_live: bool) -> bool:
+    def admits(
+        self, size: int, unread_bytes: int, sessions_count: int, *, has_reserve: bool
+    ) -> bool:
         """Return whether a session may be sent ``size`` more bytes. One response may overdraw a share, if it fits."""
         left_bytes = self.share_bytes(sessions_count) - unread_bytes
-        can_overdraw = self.level() < (LEVELS if is_live else RESERVE_LEVEL)
+        can_overdraw = self.level() < (LEVELS if has_reserve else RESERVE_LEVEL)
         is_small = size <= self.small_bytes(sessions_count)
         return left_bytes > 0 and (can_overdraw or is_small)

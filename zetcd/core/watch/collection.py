@@ -103,7 +103,7 @@ def flush(hub: Hub, watcher: Watcher) -> bool:
     bytes_max = max(gateway.share_bytes(), gateway.small_bytes())
     is_too_long = can_move_back and min(held.size, held.bytes_max) > bytes_max
     watcher.is_shortened |= is_too_long
-    if is_too_long or stream.is_mid_revision or not stream.has_credit(held.size):
+    if is_too_long or stream.is_mid_revision or not stream.has_credit(held.size, watcher.fan_out):
         if is_too_long or hub.collected_bytes > hub.options.collected_bytes_max // 2:
             release(hub, watcher)
             watcher.next_revision = held.first_revision

@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 from bisect import bisect_left
+from collections import Counter
 from collections.abc import Sequence
 from typing import TYPE_CHECKING, Final
 
@@ -51,7 +52,10 @@ def resynchronise(hub: Hub, revision: Revision) -> None:
     hub.queue_bytes = 0
     before, hub.revision = hub.revision, max(hub.revision, revision)
     hub.queue_revision = hub.revision
-    for watcher in list(hub.synced):
+    watchers = list(hub.synced)
+    fan_outs = Counter([watcher.key_range for watcher in watchers])
+    for watcher in watchers:
+        watcher.fan_out = fan_outs[watcher.key_range]
         watcher.next_revision = max(watcher.next_revision, before + 1)
         if watcher.next_revision <= hub.revision:
             hub.synced.remove(watcher)
@@ -175,7 +179,7 @@ def _dispatch_span(
 ) -> None:
     withheld: list[tuple[Watcher, tuple[Chunk, ...], int, Revision]] = []
     for watcher in span.watchers:
-        watcher.stream.session.fan_out = len(span.watchers)
+        watcher.fan_out = len(span.watchers)
         chunks = composer.chunks(watcher)
         sent = hub.deliver(watcher, chunks)
         if sent < len(chunks) or composer.stopped_at:

@@ -335,7 +335,7 @@ class Hub:
         """Send as many chunks as the stream can currently accept, and return the number sent."""
         stream = watcher.stream
         for sent, chunk in enumerate(chunks):
-            if not stream.can_send_events(chunk.size):
+            if not stream.can_send_events(chunk.size, watcher.fan_out):
                 return sent
             stream.send(watcher.watch_id, chunk, self.options.delivery_bytes_max)
             watcher.had_events = True

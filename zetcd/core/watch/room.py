@@ -1,4 +1,4 @@
-"""Asks a gateway to drop slow clients while sessions that keep up lack room in its `Budget`."""
+"""Asks a gateway to drop stalled clients while sessions that keep up lack room in its `Budget`."""
 
 from __future__ import annotations
 

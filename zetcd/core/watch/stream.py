@@ -91,7 +91,6 @@ class Session:
     __slots__ = (
         "_open_bytes",
         "_outbox",
-        "fan_out",
         "gateway",
         "is_live",
         "is_slow",
@@ -110,8 +109,6 @@ class Session:
         self.is_live = False
         #: Whether the client was slow to read its latest responses. A session *keeps up* if it is live and not slow.
         self.is_slow = False
-        #: The number of watchers on the range that had the session's latest live event.
-        self.fan_out = 1
         #: The deliveries built in this event loop iteration. New response bodies are appended to the last delivery.
         self._outbox: list[list[tuple[int, bytes]]] = []
         self._open_bytes = 0
@@ -203,30 +200,34 @@ class Stream:
         """Whether the client has credit and room left, regardless of whether the gateway is full."""
         return self.credit_messages > 0 and self.credit_bytes > 0 and self.has_room()
 
-    def has_credit(self, size: int = 0) -> bool:
+    def has_credit(self, size: int = 0, fan_out: int = 1) -> bool:
         """Return whether a response of ``size`` bytes can be sent now.
 
         If the stream has credit but the gateway is full, the stream is added to the gateway's wait list.
         """
         has_credit = self.credit_messages > 0 and self.credit_bytes > 0
-        return has_credit and self.has_room(size) and self.has_capacity()
+        return has_credit and self.has_room(size, fan_out) and self.has_capacity()
 
-    def has_room(self, size: int = 0) -> bool:
-        """Return whether the gateway's `Budget` admits a response. If not, the stream is crowded out."""
+    def has_room(self, size: int = 0, fan_out: int = 1) -> bool:
+        """Return whether the gateway's `Budget` admits a response that ``fan_out`` watchers want.
+
+        If not, the stream is crowded out.
+        """
         session, gateway = self.session, self.session.gateway
         if not gateway.budget.bytes_max:
             return True
         if self.transfer is not None:
             # The size of a transfer's responses is not known in advance.
             size = sys.maxsize
+            fan_out = self.transfer.watcher.fan_out
         count = len(gateway.sessions)
         keeps_up = session.is_live and not session.is_slow
         reserve_bytes = gateway.budget.bytes_max // LEVELS
         # The watchers of one range may all have stopped reading, so they get the reserve only if half of it is enough.
-        has_reserve = keeps_up and size * (session.fan_out - 1) < reserve_bytes // 2
+        has_reserve = keeps_up and size * (fan_out - 1) < reserve_bytes // 2
         has_turn = keeps_up or not gateway.wanted_bytes or size <= gateway.small_bytes()
         if has_turn and gateway.budget.admits(
-            size, session.unread_bytes, count, is_live=has_reserve
+            size, session.unread_bytes, count, has_reserve=has_reserve
         ):
             return True
         if keeps_up and session.unread_bytes < gateway.share_bytes():
@@ -245,9 +246,9 @@ class Stream:
         self.session.gateway.waiting[self] = None
         return False
 
-    def can_send_events(self, size: int = 0) -> bool:
+    def can_send_events(self, size: int = 0, fan_out: int = 1) -> bool:
         """Return whether events can be sent on this stream now."""
-        return not self.responses and self.transfer is None and self.has_credit(size)
+        return not self.responses and self.transfer is None and self.has_credit(size, fan_out)
 
     def grant(self, messages: int, size: int, messages_max: int, bytes_max: int) -> None:
         """Add credit, capped at the given maximums. Negative amounts are treated as 0."""

@@ -99,6 +99,7 @@ class Watcher:
 
     __slots__ = (
         "collection",
+        "fan_out",
         "had_events",
         "is_shortened",
         "key_range",
@@ -138,6 +139,8 @@ class Watcher:
         self.had_events = False
         #: Whether the current catch-up has proved too long for one response in a crowded `Budget`.
         self.is_shortened = False
+        #: The number of synced watchers on this range, at its latest live event or when they all became unsynced.
+        self.fan_out = 1
         #: Chunks that could not be sent, in order.
         self.pending: tuple[Chunk, ...] = ()
         self.pending_bytes = 0

@@ -37,7 +37,7 @@ from zetcd.gateway.gateway import ProtocolGateway
 from zetcd.gateway.native.lenient import LenientDecoder
 from zetcd.gateway.native.replies import NativeReplies, error_frame, goaway_frame
 from zetcd.gateway.native.session import Session
-from zetcd.gateway.native.watch_frames import WATCH_PING, Disconnect, WatchFrames
+from zetcd.gateway.native.watch_frames import WATCH_PING, Disconnect, SocketBytes, WatchFrames
 from zetcd.gateway.options import GatewayOptions
 from zetcd.gateway.pending import Pending, as_safe_to_retry
 from zetcd.gateway.request_queues import ToApply, ToRaft
@@ -124,7 +124,12 @@ class NativeGateway(ProtocolGateway):
     """The core of a native gateway, which manages all of its client sessions."""
 
     def __init__(
-        self, options: GatewayOptions, now: float, *, disconnect: Disconnect | None = None
+        self,
+        options: GatewayOptions,
+        now: float,
+        *,
+        disconnect: Disconnect | None = None,
+        socket_bytes: SocketBytes | None = None,
     ) -> None:
         self._options = options
         self._sessions: dict[bytes, Session] = {}
@@ -140,7 +145,7 @@ class NativeGateway(ProtocolGateway):
         )
         super().__init__(options, self._replies, slow_requests, traffic)
         self.service.gate.send_to_primary = self._send_to_primary
-        self._watch = WatchFrames(self.watches, self._interrupt_session, disconnect)
+        self._watch = WatchFrames(self.watches, self._interrupt_session, disconnect, socket_bytes)
         self._session_ids: set[int] = set()
         #: Next retry time for each session whose pipe was full, keyed by routing id.
         self._blocked: dict[bytes, float] = {}

@@ -40,6 +40,8 @@ WATCH_PING: Final = 1
 CloseSession = Callable[[Session, str], None]
 #: A callback that resets the connection with the given routing id.
 Disconnect = Callable[[bytes], None]
+#: A callback that returns the size of the kernel's output queue for the given routing id.
+SocketBytes = Callable[[bytes], int]
 
 
 class _Client(WatchSession):
@@ -71,6 +73,10 @@ class _Client(WatchSession):
             self._pinged_bytes = self._unread_bytes
             self._owner.enqueue(self, pack_frame(FrameType.PING, WATCH_PING))
         return self._unread_bytes
+
+    def socket_bytes(self) -> int:
+        ask = self._owner.socket_bytes
+        return 0 if ask is None else ask(self.session.routing_id)
 
     def confirm(self) -> None:
         self._unread_bytes -= self._pinged_bytes
@@ -107,8 +113,13 @@ class WatchFrames:
     """Manages the watch streams for all of a native gateway's sessions."""
 
     def __init__(
-        self, watches: Watches, close_session: CloseSession, disconnect: Disconnect | None = None
+        self,
+        watches: Watches,
+        close_session: CloseSession,
+        disconnect: Disconnect | None = None,
+        socket_bytes: SocketBytes | None = None,
     ) -> None:
+        self.socket_bytes = socket_bytes
         self._disconnect = disconnect
         self._watches = watches
         self.close_session = close_session

@@ -154,6 +154,10 @@ class WatchSession:
         """Return an upper estimate of the responses that are still in this machine's memory."""
         return 0
 
+    def socket_bytes(self) -> int:
+        """Return the size of the socket's queue, if `unread_bytes` does not change while a response is being read."""
+        return 0
+
     def shed(self, error: ZetcdError) -> None:
         """Terminate the session and discard its queued responses."""
         self.fail(error)

@@ -1,4 +1,4 @@
-"""Finds out how much the clients have read, for the watch actor's `Budget`, and drops slow ones.
+"""Finds out how much the clients have read, for the watch actor's `Budget`, and drops stalled ones.
 
 Asking costs a system call or a PING, so it begins only one level before the watch actor would hold anything back. The
 longer a client has read nothing, the less often it is asked.
@@ -6,8 +6,9 @@ longer a client has read nothing, the less often it is asked.
 
 from __future__ import annotations
 
+import sys
 from collections import Counter
-from heapq import heappop, heappush, nlargest
+from heapq import heappop, heappush
 from typing import Final
 
 from zetcd.core.watch.budget import CROWDED_LEVEL, LEVELS, RESERVE_LEVEL, SHARE_BYTES_MIN, Budget
@@ -19,58 +20,50 @@ from zetcd.messages.watch_feed import WatchRead
 _CHECKS_PER_ITERATION_MAX: Final = 256
 _CHECK_SECONDS_MIN: Final = 0.001
 _CHECK_SECONDS_MAX: Final = 1.0
-#: A client's pace is measured for at least this long before the client can be dropped.
-_MEASURE_SECONDS: Final = 1.0
-#: A client is slow if it needs longer than this to read the responses that it holds. With a shorter time, healthy
-#: clients that share a busy machine or link would displace each other.
-_DRAIN_SECONDS_MAX: Final = 5.0
+#: A client is slow if it takes longer than this to read its responses. It then loses only its precedence.
+_SLOW_SECONDS: Final = 5.0
+#: How long the whole budget must stand still before clients are dropped to make room. While the reserve lasts, only the
+#: watchers of a crowd's own range are waiting, so the crowd gets more time.
+_STANDSTILL_SECONDS: Final = 10.0
+_FULL_STANDSTILL_SECONDS: Final = 1.0
 
 
 class _Account:
     """The bytes that the watch actor counts for one session."""
 
     __slots__ = (
-        "changed_at",
         "counted_bytes",
-        "drained_bytes",
-        "measured_from",
+        "held_from",
+        "pause_seconds",
+        "queued_bytes",
+        "read_at",
         "session",
-        "unread_bytes",
     )
 
     def __init__(self, session: WatchSession, now: float) -> None:
         self.session = session
         self.counted_bytes = 0
-        #: The latest value of `WatchSession.unread_bytes`, and when it was first seen.
-        self.unread_bytes = 0
-        self.changed_at = now
-        #: When the measurement of the client's pace began, and how much the client has read since.
-        self.measured_from = float("inf")
-        self.drained_bytes = 0
-
-    def measure_from(self, now: float) -> None:
-        self.measured_from = now
-        self.drained_bytes = 0
+        #: The size of the client's queues at the latest check. They shrink only by reading, but a PING can add to them.
+        self.queued_bytes = sys.maxsize
+        self.read_at = now
+        #: How long the client had read nothing when it was last checked.
+        self.pause_seconds = 0.0
+        #: The time since which regular checks have found unread responses, and none that were finished.
+        self.held_from = now
 
     def update(self, now: float) -> int:
         """Ask the session what is unread, and return the number of bytes that no longer count."""
         unread_bytes = self.session.unread_bytes()
+        queued_bytes = unread_bytes + self.session.socket_bytes()
+        if queued_bytes < self.queued_bytes:
+            self.read_at = now
+        self.queued_bytes = queued_bytes
+        self.pause_seconds = now - self.read_at
         size = max(0, self.counted_bytes - unread_bytes)
-        self.drained_bytes += max(size, self.unread_bytes - unread_bytes)
-        if now < self.measured_from or self.drained_bytes >= self.counted_bytes:
-            self.measure_from(now)
-        if unread_bytes != self.unread_bytes:
-            self.unread_bytes = unread_bytes
-            self.changed_at = now
+        if size:
+            self.held_from = now
         self.counted_bytes -= size
         return size
-
-    def drain_seconds(self, now: float) -> float:
-        """Estimate how long the client needs for its responses. Return 0 if it is too early or too little to tell."""
-        seconds = now - self.measured_from
-        if seconds < _MEASURE_SECONDS or self.counted_bytes <= SHARE_BYTES_MIN:
-            return 0.0
-        return seconds * self.counted_bytes / max(1, self.drained_bytes)
 
 
 class UnreadResponses:
@@ -89,6 +82,8 @@ class UnreadResponses:
             account = self._accounts[session.session_id] = _Account(session, now)
             heappush(self._checks, (now, session.session_id))
         account.counted_bytes += size
+        account.queued_bytes = sys.maxsize
+        account.pause_seconds = 0.0
         self.budget.used_bytes += size
 
     def remove(self, session_id: int) -> None:
@@ -115,36 +110,34 @@ class UnreadResponses:
             account = self._accounts.get(session_id)
             if account is None:
                 continue
-            if now - due_at > _MEASURE_SECONDS:
+            if now - due_at > _CHECK_SECONDS_MAX:
                 # Checks pause while the budget is almost empty, and that time says nothing about the client.
-                account.measure_from(now)
-            is_late = now - account.measured_from > _DRAIN_SECONDS_MAX
+                account.held_from = now
+            is_late = now - account.held_from > _SLOW_SECONDS
             if size := self._settle(account, now):
                 read.append((session_id, size))
                 if is_late:
                     slow.append(session_id)
         return WatchRead(self.budget.bytes_max, tuple(read), tuple(slow))
 
-    def make_room(self, size: int, now: float) -> None:
-        """Drop slow clients, the slowest first, until ``size`` more bytes fit without the reserve."""
-        used_bytes_max = self.budget.bytes_max * RESERVE_LEVEL // LEVELS - size
-        ranked = [(each.drain_seconds(now), key) for key, each in self._accounts.items()]
-        slow = [(seconds, key) for seconds, key in ranked if seconds > _DRAIN_SECONDS_MAX]
-        slow_bytes = sum([self._accounts[key].counted_bytes for _, key in slow])
-        if slow_bytes < self.budget.bytes_max // 4:
-            # Readers hold the rest and will soon return it. In a busy crowd, a few always look slow.
+    def make_room(self, size: int) -> None:
+        """Drop clients until ``size`` more bytes fit without the reserve, but only if none of them is reading.
+
+        Their pace does not matter, because healthy clients that share a thin link are as slow as any others.
+        """
+        is_full = self.budget.level() >= LEVELS
+        seconds = _FULL_STANDSTILL_SECONDS if is_full else _STANDSTILL_SECONDS
+        holders = [each for each in self._accounts.values() if each.counted_bytes > SHARE_BYTES_MIN]
+        if any(each.pause_seconds < seconds for each in holders):
             return
-        # The least slow may only have paused, and dropping them would gain little.
-        spared_bytes = self.budget.bytes_max // 16
-        used_bytes_max = max(used_bytes_max, self.budget.used_bytes - slow_bytes + spared_bytes)
-        for _, session_id in nlargest(_CHECKS_PER_ITERATION_MAX, slow):
-            if self.budget.used_bytes <= used_bytes_max:
-                return
-            account = self._accounts.get(session_id)
-            if account is not None and account.session.unread_bytes():
-                self._refusals["slow-clients"] += 1
-                detail = f"the client needs over {_DRAIN_SECONDS_MAX:g} s for {account.counted_bytes} bytes of events"
-                account.session.shed(ClientTooSlow(f"{detail}, and other watchers lack room"))
+        used_bytes_max = self.budget.bytes_max * RESERVE_LEVEL // LEVELS - size
+        for account in holders[:_CHECKS_PER_ITERATION_MAX]:
+            if self.budget.used_bytes > used_bytes_max:
+                self._drop(account, seconds)
+
+    def _drop(self, account: _Account, seconds: float) -> None:
+        self._refusals["slow-clients"] += 1
+        account.session.shed(ClientTooSlow(f"the client has read nothing for {seconds:g} s"))
 
     def _settle(self, account: _Account, now: float) -> int:
         """Return the number of bytes that a client has read since its last check, and schedule the next."""
@@ -154,11 +147,10 @@ class UnreadResponses:
         if not account.counted_bytes:
             self.remove(session.session_id)
             return size
-        pause = now - account.changed_at
+        pause = account.pause_seconds
         delay = min(max(pause / 2, _CHECK_SECONDS_MIN), _CHECK_SECONDS_MAX)
         heappush(self._checks, (now + delay, session.session_id))
         is_obstacle = account.counted_bytes > SHARE_BYTES_MIN and pause > PAUSE_SECONDS_MAX
         if is_obstacle and self.budget.level() >= RESERVE_LEVEL:
-            self._refusals["slow-clients"] += 1
-            session.shed(ClientTooSlow(f"the client has read nothing for {PAUSE_SECONDS_MAX:g} s"))
+            self._drop(account, PAUSE_SECONDS_MAX)
         return size

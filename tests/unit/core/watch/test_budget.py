@@ -85,6 +85,32 @@ def test_the_stalled_watchers_of_one_range_do_not_take_the_reserve():
     assert (revisions(stage, READER), revisions(stage, 30)) == ([3], [])
 
 
+def test_a_second_watcher_on_each_session_does_not_open_the_reserve_to_a_crowd():
+    stage = stage_with(STALLED)
+    for each in STALLED:
+        stage.say(WatchCreateRequest(2, b"own-%d." % each), session_id=each)
+    watch(stage, [READER], b"b")
+    stage.put(b"a", bytes(100_000))
+    stage.settle()
+    stage.commit(*[(b"own-%d." % each, b"") for each in STALLED])
+    stage.settle()
+    stage.advance(2)
+    stage.put(b"b", bytes(100_000))
+    stage.settle()
+    assert (revisions(stage, READER), revisions(stage, 30)) == ([4], [])
+
+
+def test_a_crowd_that_reads_its_event_from_the_store_does_not_take_the_reserve():
+    stage = stage_with(STALLED)
+    watch(stage, [READER], b"b")
+    stage.store.commit((b"a", bytes(100_000)))
+    stage.hub.resynchronise()
+    stage.settle()
+    stage.put(b"b", bytes(100_000))
+    stage.settle()
+    assert (revisions(stage, READER), revisions(stage, 30)) == ([3], [])
+
+
 def test_small_events_pass_a_full_budget_and_closed_sessions_free_it():
     stage = stage_with(STALLED)
     stage.put(b"a", bytes(100_000))

@@ -82,21 +82,86 @@ def wait(stage, seconds):
         stage.run()
 
 
-def test_only_the_slowest_client_gives_way_and_only_to_a_watcher_that_keeps_up():
-    stage = with_budget(GrpcStage(), 1_000_000)
-    for key, size in ((b"less", 400_000), (b"more", 700_000)):
-        request = pb.WatchRequest(create_request={"key": key})
+def crowd_and_waiter(sizes, budget_bytes):
+    """Return a stage in which each size is held by a client that does not read, and a client that watches `PUT`."""
+    stage = with_budget(GrpcStage(), budget_bytes)
+    for at, size in enumerate(sizes):
+        request = pb.WatchRequest(create_request={"key": b"%d" % at})
         stage.begin(stage.peer(reads=False), "Watch/Watch", request, is_last=False)
         stage.run()
-        stage.store([PutRequest(key, bytes(size))])
+        stage.store([PutRequest(b"%d" % at, bytes(size))])
+        stage.run()
     client = stage.client()
     client.send(create())
-    wait(stage, 5)
+    stage.run()
+    return stage, client
+
+
+def test_stalled_clients_give_way_only_when_and_as_far_as_a_watcher_needs_it():
+    stage, client = crowd_and_waiter((700_000, 400_000), 1_000_000)
+    wait(stage, 12)
     assert stage.watchers_count == 3
     stage.store([PUT])
     wait(stage, 1)
     assert [each.events for each in client.read()] == [(), (4,)]
-    assert [list(each.resets()) for each in stage.peers.values()] == [[], [1], []]
+    assert [list(each.resets()) for each in stage.peers.values()] == [[1], [], []]
+
+
+def test_a_crowd_that_leaves_the_reserve_free_may_pause_for_longer():
+    stage = with_budget(GrpcStage(), 1_000_000)
+    for _ in range(10):
+        request = pb.WatchRequest(create_request={"key": b"a"})
+        stage.begin(stage.peer(reads=False), "Watch/Watch", request, is_last=False)
+    stage.run()
+    stage.store([PUT])
+    wait(stage, 9)
+    assert stage.watchers_count == 10
+    wait(stage, 3)
+    assert stage.watchers_count == 8
+
+
+class ThinLink:
+    """Stands for the sockets of clients that share a link. Only the first client has a turn."""
+
+    def __init__(self):
+        self.first_call, self.carried_bytes, self.disconnected = None, 0, []
+
+    def unsent_bytes(self, call):
+        self.first_call = self.first_call or call
+        return 1_000 - self.carried_bytes * (call == self.first_call)
+
+    def disconnect(self, call):
+        self.disconnected.append(call)
+
+
+def test_nobody_is_dropped_while_the_budget_drains_however_slowly():
+    stage, _ = crowd_and_waiter((400_000, 400_000, 400_000), 1_000_000)
+    link = ThinLink()
+    stage.gateway.attach_sockets(link)
+    stage.store([PUT])
+    for _ in range(100):
+        link.carried_bytes += 1
+        stage.turn(0.25)
+        stage.run()
+    assert link.disconnected == []
+    wait(stage, 3)
+    assert len(link.disconnected) == 2
+
+
+@pytest.mark.parametrize("step", [1, -1])
+def test_a_native_client_is_kept_while_its_socket_shows_that_it_reads(step):
+    stage = with_budget(NativeStage(), 100_000)
+    stage.gateway._watch.socket_bytes = lambda _: 1_000_000 - step * int(10 * stage.now)
+    clients = [stage.client(), stage.client()]
+    for client in clients:
+        client.send(create())
+    stage.run()
+    stage.store([PUT])
+    for _ in range(int(PAUSE_SECONDS_MAX) + 5):
+        for client in clients:
+            stage.gateway.step_client(client.id, pack_frame(FrameType.PING, 0), stage.now)
+        wait(stage, 1)
+    assert (stage.watchers_count == 2) == (step > 0)
 
 
 @pytest.mark.parametrize(
@@ -115,27 +180,6 @@ def test_a_client_is_slow_only_if_checks_found_it_late(checked, unchecked, is_sl
     wait(stage, 2)
     (session,) = stage.hub.gateway(0).sessions.values()
     assert (session.unread_bytes, session.is_slow) == (0, is_slow)
-
-
-def test_a_slow_client_that_holds_little_of_the_budget_is_not_dropped():
-    stage = with_budget(GrpcStage(), 600_000)
-    stalled_call(stage)
-    wait(stage, 6)
-    stage.gateway.watches.unread.make_room(600_000, stage.now)
-    assert stage.watchers_count == 1
-
-
-def test_a_brief_pause_does_not_drop_a_client_along_with_a_stalled_crowd():
-    stage = with_budget(GrpcStage(), 2_000_000)
-    request = pb.WatchRequest(create_request={"key": b"large"})
-    stage.begin(stage.peer(reads=False), "Watch/Watch", request, is_last=False)
-    stage.run()
-    stage.store([PutRequest(b"large", bytes(900_000))])
-    stalled_call(stage)
-    wait(stage, 2)
-    stage.gateway.watches.unread.make_room(10_000_000, stage.now)
-    stage.run()
-    assert [list(each.resets()) for each in stage.peers.values()] == [[1], []]
 
 
 def catch_up_in_a_crowd(value_bytes):
