@@ -18,10 +18,13 @@ _THREADS: Final = 17
 _TICKS_PER_SECOND: Final = os.sysconf("SC_CLK_TCK")
 #: The shortest sampling interval that gives a meaningful CPU percentage.
 _PERCENT_SECONDS_MIN: Final = 0.4
-#: To measure memory, the kernel walks all of the process's pages. The pause that follows is this many times as long as
-#: the walk, up to `_MEMORY_SECONDS`.
-_MEMORY_PAUSE_FACTOR: Final = 500
+#: The usual interval between memory measurements. They are expensive because the kernel has to walk all of the
+#: process's pages.
 _MEMORY_SECONDS: Final = 30.0
+#: If the mapped pages, such as the store's, change by this much, they are measured sooner.
+_MAPPED_STEP_BYTES: Final = 1 << 20
+#: Even then, the pause after a measurement is this many times as long as the measurement.
+_MEMORY_PAUSE_FACTOR: Final = 500
 
 
 class ProcessMetrics(NamedTuple):
@@ -45,7 +48,9 @@ class ProcessSampler:
         self._pid = pid
         self._sampled_at = self._cpu_at = now
         self._metrics = ProcessMetrics()
-        self._measure_at = float("-inf")
+        self._memory_at = float("-inf")
+        self._pause_seconds = 0.0
+        self._mapped_bytes = 0
         #: The proportional set size minus the anonymous memory, as of the last measurement.
         self._shared_bytes = 0
 
@@ -74,20 +79,23 @@ class ProcessSampler:
             rss_bytes, mapped_bytes = (int(each) * mmap.PAGESIZE for each in pages[1:3])
             self._metrics = self._metrics._replace(
                 rss_bytes=rss_bytes,
-                memory_bytes=self._memory_bytes(now, rss_bytes, rss_bytes - mapped_bytes),
+                memory_bytes=self._memory_bytes(now, rss_bytes, mapped_bytes),
                 fds=len(os.listdir(directory / "fd")),  # noqa: PTH208 - no Path for each connection
                 threads=int(stat_fields(self._pid)[_THREADS]),
             )
             self._sampled_at = now
         return self._metrics
 
-    def _memory_bytes(self, now: float, rss_bytes: int, private_bytes: int) -> int:
+    def _memory_bytes(self, now: float, rss_bytes: int, mapped_bytes: int) -> int:
         """Return the proportional set size. Between measurements, add the growth of private memory to the last one."""
-        if now >= self._measure_at:
+        private_bytes = rss_bytes - mapped_bytes
+        has_changed = abs(mapped_bytes - self._mapped_bytes) >= _MAPPED_STEP_BYTES
+        if now >= self._memory_at + (self._pause_seconds if has_changed else _MEMORY_SECONDS):
             started = time.thread_time()
             self._shared_bytes = self._proportional_bytes(rss_bytes) - private_bytes
             pause = _MEMORY_PAUSE_FACTOR * (time.thread_time() - started)
-            self._measure_at = now + min(pause, _MEMORY_SECONDS)
+            self._pause_seconds = min(pause, _MEMORY_SECONDS)
+            self._memory_at, self._mapped_bytes = now, mapped_bytes
         return max(0, self._shared_bytes + private_bytes)
 
     def _proportional_bytes(self, rss_bytes: int) -> int:
