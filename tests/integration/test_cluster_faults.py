@@ -16,6 +16,7 @@ from tests.integration.cluster import (
     wait_until,
 )
 from tests.integration.load import Writer
+from tests.wrong_server import answer_wrongly, listen
 from zetcd.client import Client, put
 from zetcd.errors import NoLeader, Timeout, ZetcdError
 
@@ -146,3 +147,14 @@ def test_all_nodes_killed_at_once_keep_what_was_acknowledged(cluster: Cluster) -
         with client_of(cluster) as client:
             writer.assert_kept(client)
     assert_same_history(cluster)
+
+
+def test_a_follower_takes_writes_after_a_stranger_has_answered_at_its_peer_port(cluster):
+    follower = cluster.followers()[0]
+    follower.kill()
+    with listen(follower.peer_url) as server:
+        answer_wrongly(server, count=4)
+    follower.start_serving()
+    with Client(follower.endpoint) as client:
+        client.put(b"k", b"v")
+        assert client.get(b"k").kvs[0].value == b"v"

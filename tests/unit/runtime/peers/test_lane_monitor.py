@@ -1,6 +1,5 @@
 """Tests that lanes reconnect after another kind of server has answered, and are otherwise left alone."""
 
-import socket
 from contextlib import closing
 from functools import partial
 
@@ -8,7 +7,8 @@ import pytest
 import zmq
 
 from tests.unit.runtime.peers.addresses import free_url
-from tests.waiting import PATIENCE_SECONDS, wait_until
+from tests.waiting import wait_until
+from tests.wrong_server import answer_wrongly, listen
 from zetcd.messages.cluster import Member
 from zetcd.messages.node import MemberTable
 from zetcd.messages.snapshot import SnapshotRequest
@@ -18,8 +18,6 @@ from zetcd.runtime.peers.routes import DIRECT
 from zetcd.runtime.peers.snapshot_lanes import LaneFetcher, SnapshotLanes
 from zetcd.runtime.peers.snapshot_socket import ZmqSnapshotFetcher, ZmqSnapshotListener
 
-#: The greeting of a ZeroMQ server that requires keys, such as a native port.
-GREETING = (b"\xff" + bytes(8) + b"\x7f\x03\x01CURVE").ljust(64, b"\0")
 REQUEST = SnapshotRequest(1, 1, 10, 2, 0, 100)
 
 
@@ -33,22 +31,6 @@ def context():
 @pytest.fixture
 def url():
     return free_url()
-
-
-def listen(url):
-    server = socket.create_server(("127.0.0.1", int(url.rpartition(":")[2])))
-    server.settimeout(PATIENCE_SECONDS)
-    return server
-
-
-def answer_wrongly(server, count=1):
-    """Greet ``count`` connections in a way that makes libzmq hang up."""
-    for _ in range(count):
-        with server.accept()[0] as connection:
-            connection.settimeout(PATIENCE_SECONDS)
-            connection.sendall(GREETING)
-            while connection.recv(4096):
-                pass
 
 
 def links_of(context, node_id, url):
