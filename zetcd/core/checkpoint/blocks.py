@@ -19,7 +19,7 @@ import zstandard
 
 from zetcd.common.keys.encryption import EncryptionKeys, key_of
 from zetcd.common.scalars import Index
-from zetcd.core.mvcc.compression import compress, raise_if_out_of_memory
+from zetcd.common.zstd import compress, raise_if_out_of_memory
 from zetcd.errors import CorruptCheckpoint, DamagedCiphertext
 
 _FIELDS: Final = struct.Struct(">II")

@@ -16,6 +16,7 @@ from typing import Final
 import google_crc32c
 import zstandard
 
+from zetcd.common.zstd import compress, raise_if_out_of_memory
 from zetcd.core.mvcc.record import HEADER_BYTES, unpack_header
 
 #: The first byte of a compressed record. An uncompressed record starts with a revision, which is never large enough to
@@ -34,21 +35,6 @@ _DECOMPRESSOR: Final = zstandard.ZstdDecompressor()
 def is_compressed(record: bytes) -> bool:
     """Return whether a record is stored in compressed form."""
     return len(record) > 0 and record[0] == COMPRESSED
-
-
-def raise_if_out_of_memory(error: Exception) -> None:
-    """Raise MemoryError for a failed allocation in zstd, which reports it with the same class as damaged data."""
-    if isinstance(error, zstandard.ZstdError) and "Allocation error" in str(error):
-        raise MemoryError(str(error)) from error
-
-
-def compress(compressor: zstandard.ZstdCompressor, data: bytes) -> bytes:
-    """Return the zstd frame for ``data``."""
-    try:
-        return compressor.compress(data)
-    except zstandard.ZstdError as error:
-        raise_if_out_of_memory(error)
-        raise
 
 
 def compress_record(record: bytes) -> bytes:
