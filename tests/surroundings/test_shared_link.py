@@ -96,7 +96,7 @@ def crowd_reads(directory, kind, mbit, count, keys_count):
         while not wait([reading], 0.5).done:
             client.put(b"unrelated", b"")
         reading.result()
-        assert not group.has_killed()
+        assert not group.kills()
         return time.monotonic() - started
 
 
