@@ -58,6 +58,10 @@ _ALTERNATION = (
 )
 _LOCKS = "tests/compatibility/test_locks.py::test_every_difference_from_a_release_is_a_corrected_wrong_result"
 _DISASTER = "tests/manual/test_sequences.py::test_a_disaster_ends_with_the_copy_that_the_plan_named"
+_WRONG_ARCHIVE = (
+    f"{_REAL}/test_divergence.py"
+    "::test_the_verdict_leads_from_an_archived_wrong_entry_to_a_right_archive"
+)
 _SEEDS = "tests/simulation/test_simulation.py::test_promises_hold"
 _LIFECYCLE = "tests/lifecycle/test_lifecycle.py::test_a_lifecycle_keeps_every_promise"
 _CASE = "tests/surroundings/test_cases.py::test_that"
@@ -152,6 +156,7 @@ OVERLAPPING = {
     f"{_REAL}/test_divergence.py::test_a_leader_that_differs": (
         f"{_REAL}/test_divergence.py::test_without_a_majority_the_alarm_stops_writes"
     ),
+    f"{_WRONG_ARCHIVE}[1]": f"{_WRONG_ARCHIVE}[3]",
     f"{_REAL}/test_health.py::test_a_replacement_is_refused": (
         f"{_REAL}/test_membership.py::test_a_dead_member_is_replaced"
     ),

@@ -2,16 +2,19 @@
 
 from __future__ import annotations
 
+import re
+import shlex
 import shutil
 import subprocess
 import sys
 from collections.abc import Iterator
-from contextlib import closing, suppress
+from contextlib import ExitStack, closing, suppress
 from pathlib import Path
 
 import msgspec
 import pytest
 
+from tests.integration.backups import archiving, backup, restored
 from tests.integration.checkpointing import (
     events,
     frequent,
@@ -29,8 +32,12 @@ from zetcd.core.apply.running_digest import RunningDigest, load_digest
 from zetcd.core.mvcc.state import load_state
 from zetcd.core.repair.policy import DamageReport, Ledger, Repair
 from zetcd.errors import Corrupt, ZetcdError
+from zetcd.health.verdict import Finding
 from zetcd.messages.cluster import AlarmMember, AlarmType
 from zetcd.messages.damage import DamageFound, Part
+from zetcd.runtime.files.archive_hold import read_summary
+from zetcd.runtime.files.checkpoints import CheckpointFiles
+from zetcd.runtime.files.copy_marks import mark_copy
 from zetcd.runtime.files.durable import OSFileSystem
 from zetcd.runtime.lmdb.backend import LmdbBackend
 from zetcd.supervision.repair_files import RepairFiles
@@ -227,6 +234,95 @@ def test_a_wrong_entry_is_replaced_by_a_snapshot_while_writes_continue(cluster: 
     assert alarms(leader) == ()
 
 
+def findings(node: Node, code: str) -> list[Finding]:
+    with suppress(ZetcdError), Client(node.endpoint, timeout=10.0) as client:
+        return [each for each in client.health().findings if each.code == code]
+    return []
+
+
+def command_of(node: Node, code: str) -> str:
+    """Wait until the first step of a finding has a command, and return that command."""
+    return wait_until(
+        lambda: "".join(each.steps[0].command for each in findings(node, code)),
+        f"{code} has advice",
+    )
+
+
+def writes_to(node: Node, archive: Path) -> bool:
+    summary = read_summary(Path(node.config.wal_dir))
+    return summary is not None and summary.destination == str(archive)
+
+
+def archived_value(archive: Path, *options: str) -> str:
+    return backup("get", archive, "key49", *options).split()[-1]
+
+
+@pytest.mark.parametrize("archivers", [1, 3])
+def test_the_verdict_leads_from_an_archived_wrong_entry_to_a_right_archive(
+    cluster: Cluster, tmp_path: Path, archivers: int
+) -> None:
+    wait_passed(cluster)
+    leader, (odd, third) = cluster.leader(), cluster.followers()
+    old, new = tmp_path / "old", tmp_path / "new"
+    old.mkdir()
+    new.mkdir()
+    nodes = [leader, third, odd][-archivers:]
+    assert odd.stop() == 0
+    change_entry(odd, b"value49")
+    discard_store(odd)
+    for node in nodes:
+        backup("run", node.config_path, "--to", old.as_uri(), "--once")
+    with archiving(odd, old):
+        odd.start()
+        wait_refilled(odd)
+    assert odd.stop() == 0
+    odd.start_serving()
+    command = command_of(leader, "backup-suspect")
+    (finding,) = findings(leader, "backup-suspect")
+    assert finding.members == (f"{odd.config.member_id():x}",)
+    (folder,) = re.findall(r"[0-9a-f]{16}[-0-9a-f]*", finding.text)
+    assert archived_value(old, "--cluster", folder) == "value4!"
+    assert len(list(old.iterdir())) == min(archivers, 2)
+    assert "backup choose" not in zetcdctl(leader, "status")
+
+    assert shlex.split(command) == ["zetcd", "backup", "run", "CONFIG_FILE", "--to", "URL"]
+    with ExitStack() as running, Client(odd.endpoint, timeout=10.0) as client:
+        for node in nodes:
+            running.enter_context(archiving(node, new))
+        wait_until(lambda: all(writes_to(each, new) for each in nodes), "the archivers have moved")
+        wait_until(
+            lambda: not any(each.code.startswith("backup-") for each in client.health().findings),
+            "the findings are gone",
+        )
+    with restored(new, tmp_path / "restored") as client:
+        assert client.get(b"key49").kvs[0].value == b"value49"
+
+
+def suspect_the_log(node: Node) -> None:
+    """Leave a stopped member as its second divergence would."""
+    discard_store(node)
+    found = DamageReport(DamageFound(Part.STORE, "it differs", suspect_from=2))
+    ledger = Ledger([Repair(Part.STORE, 0, counts=True, found=found)] * 2)
+    RepairFiles(node.config, OSFileSystem()).write_ledger(msgspec.json.encode(ledger))
+
+
+def test_the_verdict_ends_the_wait_of_a_suspect_member_and_a_copy(cluster: Cluster) -> None:
+    wait_passed(cluster)
+    leader, (odd, copy) = cluster.leader(), cluster.followers()
+    assert odd.stop() == 0
+    change_entry(odd, b"value49")
+    suspect_the_log(odd)
+    mark_copy(CheckpointFiles(OSFileSystem(), copy.config.snapshot_dir(), 0), 1 << 40)
+    odd.start()
+    command = command_of(leader, "member-repairing")
+    assert not events(odd, "snapshot fetched")
+    typed = command.replace("DATA_DIR", shlex.quote(str(copy.data_dir)))
+    subprocess.run(["sh", "-c", typed], check=True)
+    wait_refilled(odd)
+    assert settled_content(odd) == settled_content(leader)
+    assert alarms(leader) == ()
+
+
 WAITING = "waiting for a snapshot that a majority has confirmed"
 
 
@@ -281,10 +377,7 @@ def test_the_only_voter_replays_a_suspect_log(tmp_path: Path) -> None:
         put_many(node.endpoint, 5)
         before = settled_content(node)
         assert node.stop() == 0
-        discard_store(node)
-        found = DamageReport(DamageFound(Part.STORE, "it differs", suspect_from=2))
-        ledger = Ledger([Repair(Part.STORE, 0, counts=True, found=found)] * 2)
-        RepairFiles(node.config, OSFileSystem()).write_ledger(msgspec.json.encode(ledger))
+        suspect_the_log(node)
         node.start_serving()
         assert settled_content(node) == before
         assert events(node, WAITING)

@@ -223,6 +223,7 @@ class SnapshotActor(Actor):
             self._scrubber.intact_times(),
             self._space.growth(),
             self._scrubber.store_progress(),
+            is_copy=self._check.is_copy,
         )
 
 

@@ -96,3 +96,7 @@ class RepairCondition(Message, frozen=True):
     repaired: tuple[str, ...] = ()
     #: Whether the member has reached its repair limit and will not attempt to repair any further damage.
     is_at_limit: bool = False
+    #: Whether the log may hold a wrong entry. The member then accepts only a snapshot that a majority has confirmed.
+    is_log_suspect: bool = False
+    #: See `HashReply.is_copy`.
+    is_copy: bool = False

@@ -43,11 +43,14 @@ class ArchiveCondition(Message, frozen=True):
     disputed_line: str = ""
     #: Why the recovery file of ``zetcd init`` cannot restore from the archive. It never includes paths or URLs.
     unrestorable: str = ""
-    #: The folder of a replaced cluster that still accepts writes (`zetcd.core.archive.growth.Rivalry`), the folder of
-    #: its replacement, and this member's folder. All are empty if there is no such cluster.
+    #: The folder of a replaced cluster that still accepts writes (`zetcd.core.archive.growth.Rivalry`), and the folder
+    #: of its replacement. Both are empty if there is no such cluster.
     replaced_folder: str = ""
     latest_folder: str = ""
+    #: This member's folder, or empty if it is unknown. Releases up to 0.10.0 send it only with ``replaced_folder``.
     own_folder: str = ""
+    #: Whether this member may have archived a wrong entry in ``own_folder``.
+    is_suspect: bool = False
 
 
 class ArchiveRecord(Message, frozen=True):

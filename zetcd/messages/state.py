@@ -139,6 +139,8 @@ class SnapshotActorState(msgspec.Struct, frozen=True, tag="snapshot"):
     growth: StoreGrowth = StoreGrowth()
     #: The progress of the current store scrub, from 0 to 1.
     store_scrub_progress: float = 0.0
+    #: See `HashReply.is_copy`.
+    is_copy: bool = False
 
 
 class Chain(msgspec.Struct, frozen=True):

@@ -6,8 +6,10 @@ import time
 from collections.abc import Callable, Iterable, Mapping
 from typing import Final
 
+from zetcd.common.scalars import Index
 from zetcd.core.archive.object_names import exact_name_of
 from zetcd.core.archive.summary import ArchiveSummary
+from zetcd.core.repair.policy import Suspicion
 from zetcd.health.verdict.evidence import Cause
 from zetcd.health.verdict.standby import ReplicationObstacle
 from zetcd.messages.health import ArchiveCondition, ReplicatorReport, StandbyCondition, WriteFailure
@@ -62,6 +64,11 @@ class ArchiverMonitor:
         #: The archiver's ``--every`` interval, or None if the archiver has not polled this supervisor yet.
         self._every: float | None = None
         self._last_contact_at = self._checked_at = float("-inf")
+        self._suspicions: list[Suspicion] = []
+
+    def record_suspicions(self, suspicions: Iterable[Suspicion], archived: Index) -> None:
+        """Record when the log was suspect. Entries after ``archived``, the archiver's position, did no harm."""
+        self._suspicions = [each for each in suspicions if each.first <= archived]
 
     def record_poll(self, every_seconds: float, now: float) -> None:
         """Record a status request from the archiver, which shows that it is running."""
@@ -89,6 +96,10 @@ class ArchiverMonitor:
         rivalry = summary.rivalry
         if rivalry and not rivalry.is_recent(time.time()):
             rivalry = None
+        # A restore window that begins after the repair, in a new archive or after pruning, is free of the entry.
+        is_suspect = any(
+            e.ended is None or summary.window_start < e.ended for e in self._suspicions
+        )
         return ArchiveCondition(
             int(lag_seconds) if is_behind else 0,
             int(silent) if every and silent >= _SILENT_SECONDS else 0,
@@ -98,7 +109,8 @@ class ArchiverMonitor:
             unrestorable=summary.unrestorable,
             replaced_folder=rivalry.earlier if rivalry else "",
             latest_folder=rivalry.latest if rivalry else "",
-            own_folder=exact_name_of(summary.folder) if rivalry else "",
+            own_folder=exact_name_of(summary.folder) if summary.folder else "",
+            is_suspect=is_suspect and bool(summary.folder),
         )
 
 

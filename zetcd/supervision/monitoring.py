@@ -100,6 +100,9 @@ class Monitoring:
         others = [each.condition for each in view.reports]
         wal = states.wal if self._member.policy.is_actor_ready(WAL) else None
         self.health.archive.observe(wal, others, now, time.time())
+        if states.wal is not None and states.wal.archive is not None:
+            suspicions = self._member.repairs.policy.ledger.suspicions()
+            self.health.archiver.record_suspicions(suspicions, states.wal.archive.index)
         condition = self.health.record_view(
             view, states, restarts, now, details, traffic=self._traffic.record_view(view, now)
         )

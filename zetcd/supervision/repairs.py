@@ -71,6 +71,7 @@ def observation_of(states: ActorStates, view: ClusterView | None) -> ObservedSta
         log_damage=None if states.wal is None else states.wal.damage,
         last_index=0 if states.wal is None else states.wal.last_index,
         is_scrubbed=snapshot is not None and bool(snapshot.scrubbed_times.get(Part.STORE)),
+        is_copy=snapshot is not None and snapshot.is_copy,
     )
     if view is None:
         return seen

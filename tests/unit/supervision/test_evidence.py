@@ -8,6 +8,7 @@ import pytest
 
 from zetcd.core.archive.growth import Rivalry
 from zetcd.core.archive.summary import ArchiveSummary
+from zetcd.core.repair.policy import Suspicion
 from zetcd.health.verdict.evidence import Cause
 from zetcd.messages.health import ArchiveCondition, ReplicatorReport, StandbyCondition, WriteFailure
 from zetcd.messages.state import (
@@ -38,6 +39,25 @@ def after(watch, seconds, lag=0.0, every=0.0):
 
 def test_a_member_without_an_archive_has_no_condition():
     assert after(ArchiverMonitor(lambda: None), 60, lag=None) is None
+
+
+@pytest.mark.parametrize(
+    ("ended", "archived", "window_start", "is_suspect"),
+    [
+        (None, 7, 2000, True),
+        (1000, 7, 999, True),
+        (1000, 7, 0, True),
+        (1000, 7, 1001, False),
+        (1000, 6, 999, False),
+        (None, 6, 999, False),
+    ],
+)
+def test_a_folder_is_suspect_while_its_window_can_hold_a_wrong_entry(
+    ended, archived, window_start, is_suspect
+):
+    watch = ArchiverMonitor(lambda: ArchiveSummary(window_start, folder="a-1"))
+    watch.record_suspicions([Suspicion(7, ended)], archived)
+    assert after(watch, 1) == ArchiveCondition(own_folder="a-1", is_suspect=is_suspect)
 
 
 def test_a_dead_archiver_is_noticed_without_writes_and_after_a_restart():

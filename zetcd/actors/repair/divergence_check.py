@@ -110,6 +110,8 @@ class DivergenceCheck:
         self._is_complete = False
         #: The Unix time at which all members' stores last matched, or 0 if this process has not seen a match yet.
         self.passed_time = 0
+        #: Whether the latest comparison left this member's store an unconfirmed copy.
+        self.is_copy = False
         #: The comparison round in progress. Always None unless this member is the leader.
         self._round: Round | None = None
         #: Round ids start at a random value, so that a delayed response meant for a previous process does not match a
@@ -158,6 +160,7 @@ class DivergenceCheck:
             self.passed_time = int(time.time())
         if result.is_complete and self._node_id in result.agreeing:
             confirm_copy(self._files, result.index)
+        self.is_copy = is_copy(self._files)
         suspect_from = dict(result.differing).get(self._node_id)
         if suspect_from is not None:
             suspect_from = max(suspect_from, self._comparisons.suspect_from(self._node_id))

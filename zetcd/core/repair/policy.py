@@ -83,6 +83,15 @@ class Repair(msgspec.Struct):
     is_unproven: bool = False
 
 
+class Suspicion(NamedTuple):
+    """A period during which the log may have held a wrong entry."""
+
+    #: The first entry that may have been wrong.
+    first: Index
+    #: When the repair that removed the entry began, or None until that repair has finished.
+    ended: float | None = None
+
+
 class Ledger(msgspec.Struct):
     """The repair state that is persisted across restarts."""
 
@@ -93,20 +102,26 @@ class Ledger(msgspec.Struct):
     gave_up: str = ""
 
     def suspect_index(self) -> Index:
-        """Return the first log entry that may be wrong, or 0 if the log is trusted.
+        """Return the first log entry that may be wrong, or 0 if the log is trusted."""
+        return next((each.first for each in self.suspicions() if each.ended is None), 0)
+
+    def suspicions(self) -> list[Suspicion]:
+        """Return the periods during which the log was suspect, oldest first.
 
         The log is suspect from the second divergence within a day until its next repair has finished.
         """
+        found = []
         index = 0
         diverged_at = float("-inf")
         for each in self.repairs:
-            if each.part is Part.LOG and each.is_done:
+            if each.part is Part.LOG and each.is_done and index:
+                found.append(Suspicion(index, each.began))
                 index = 0
             elif each.found is not None and each.found.damage.suspect_from is not None:
                 if index or each.began < diverged_at + WINDOW_SECONDS:
                     index = max(1, each.found.damage.suspect_from)
                 diverged_at = each.began
-        return index
+        return [*found, Suspicion(index)] if index else found
 
 
 class ObservedState(NamedTuple):
@@ -134,6 +149,8 @@ class ObservedState(NamedTuple):
     #: See `PeerActive`.
     has_active_leader: bool = False
     has_active_candidate: bool = False
+    #: See `HashReply.is_copy`.
+    is_copy: bool = False
 
     @property
     def serves(self) -> bool:
@@ -399,6 +416,8 @@ class RepairPolicy:
             self._observed.wants_snapshot,
             tuple(each.part.value for each in recent if each.is_done),
             sum(each.counts for each in recent) >= REPAIRS_MAX,
+            is_log_suspect=self.ledger.suspect_index() > 0,
+            is_copy=self._observed.is_copy,
         )
 
 

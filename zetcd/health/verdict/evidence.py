@@ -120,8 +120,10 @@ def backup_findings(roster: Roster) -> Iterator[Finding]:
         if member.id in roster.reports
         and (archive := roster.reports[member.id].condition.archive) is not None
     }
-    yield from _dispute(archives)
-    if seen := next((each for each in archives.values() if each.replaced_folder), None):
+    yield from _suspect_folders(archives, roster)
+    yield from _dispute(archives, roster)
+    seen = next((each for each in archives.values() if each.replaced_folder), None)
+    if seen and _may_choose(archives):
         yield rivalry_finding(seen.replaced_folder, seen.latest_folder, seen.own_folder)
     if not roster.has_quorum or roster.is_stalled:
         # Archive lag is misleading while the cluster cannot commit, because it includes uncommitted entries.
@@ -149,11 +151,68 @@ def _is_up_to_date(archive: ArchiveCondition) -> bool:
     return own == ArchiveCondition()
 
 
-def _dispute(archives: dict[MemberHealth, ArchiveCondition]) -> Iterator[Finding]:
+def _may_choose(archives: dict[MemberHealth, ArchiveCondition]) -> bool:
+    """Return whether ``backup choose`` is safe. Members that use different folders may have different entries."""
+    folders = {e.own_folder or e.disputed_line for e in archives.values() if not e.silent_seconds}
+    return len(folders - {""}) <= 1 and not any(each.is_suspect for each in archives.values())
+
+
+def _suspect_folders(
+    archives: dict[MemberHealth, ArchiveCondition], roster: Roster
+) -> Iterator[Finding]:
+    for member, archive in archives.items():
+        # An only voter has replayed its suspect log, so its archive matches its store.
+        is_only_copy = len(roster.voters) == 1 and _has_suspect_log(roster)
+        if archive.is_suspect and not is_only_copy:
+            text = (
+                f"{label(member)} may have archived a wrong log entry in the folder "
+                f"{printable(archive.own_folder)}, so a restore may yield wrong data. Do not choose that folder. "
+                "Repairing the member does not correct the archive."
+            )
+            yield Finding(
+                codes.BACKUP_SUSPECT, Severity.WARNING, text, _move_steps(roster), (member.id,)
+            )
+
+
+def _has_suspect_log(roster: Roster) -> bool:
+    return any(each.condition.repair.is_log_suspect for each in roster.reports.values())
+
+
+def _move_steps(roster: Roster) -> tuple[Step, ...]:
+    """Return the steps that start a new archive. A log that is still suspect would spoil that one too."""
+    if _has_suspect_log(roster):
+        return (
+            Step("Wait until the member has repaired its log. The next steps will appear here."),
+        )
+    move = Step(
+        "Create an empty archive. Stop every archiver, and start each one again with that archive's URL and its "
+        "other options:",
+        "zetcd backup run CONFIG_FILE --to URL",
+    )
+    if roster.own.condition.service.is_set_up:
+        text = "Create an empty archive, export its credentials, and run this on each member:"
+        move = Step(text, f"{_REPAIR} --to URL")
+    return move, Step('Then see "A wrong entry in the archive" in `zetcd manual backups`.')
+
+
+def _dispute(archives: dict[MemberHealth, ArchiveCondition], roster: Roster) -> Iterator[Finding]:
     # Ignore stopped archivers, because they may still be reporting a conflict that has since been resolved.
     running = [each for each in archives.values() if not each.silent_seconds]
     line = next((e.disputed_line for e in running or archives.values() if e.disputed_line), "")
     if not line:
+        return
+    if not _may_choose(archives):
+        text = (
+            "The archive has conflicting folders, so restores require --cluster. The members' own logs may be the "
+            "cause, so do not choose a folder."
+        )
+        advice = _move_steps(roster)
+        if not any(each.is_suspect for each in archives.values()):
+            advice = (
+                Step("Wait a few minutes for the members to be compared. If this persists, go on."),
+                *advice,
+            )
+        yield Finding(BACKUP_DISPUTED, Severity.CRITICAL, text, advice)
         return
     text = (
         "This cluster and another copy of it, such as a clone, have used the same archive. You must specify "

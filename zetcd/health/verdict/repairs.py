@@ -8,7 +8,8 @@ from typing import Final
 from zetcd.health.verdict import Finding, MemberHealth, Severity, Step, codes
 from zetcd.health.verdict.roster import Roster
 from zetcd.health.verdict.service import READ_LOG
-from zetcd.health.words import argument, label, pluralize
+from zetcd.health.words import argument, join_names, label, pluralize
+from zetcd.messages.cluster import AlarmType
 from zetcd.messages.damage import Part
 from zetcd.messages.health import MemberReport
 from zetcd.messages.request_text import printable
@@ -87,7 +88,15 @@ def _repairing_finding(member: MemberHealth, report: MemberReport, roster: Roste
             'Leave the member running. See "Damage during an upgrade" in `zetcd manual earlier-releases`.'
         )
         return Finding(REPAIRING, Severity.WARNING, text, (step,), (member.id,))
-    if repair.wants_snapshot:
+    if repair.wants_snapshot and repair.is_log_suspect:
+        if way_out := _way_out(member, roster):
+            text += (
+                " The repair is stuck. It needs a snapshot that a majority has confirmed, but too many members are "
+                "themselves waiting for a confirmation."
+            )
+            return Finding(REPAIRING, Severity.WARNING, text, way_out, (member.id,))
+        text += " It fetches a snapshot once a majority of the members have confirmed the leader's data."
+    elif repair.wants_snapshot:
         text += " It is fetching a snapshot from the leader."
     elif report.is_recovering:
         behind = f", {pluralize(member.lag, 'entry', 'entries')} behind" if member.lag else ""
@@ -99,6 +108,39 @@ def _repairing_finding(member: MemberHealth, report: MemberReport, roster: Roste
         Step(f"Check the log on {name} to see what was damaged:", READ_LOG),
     )
     return Finding(REPAIRING, Severity.WARNING, text, steps, (member.id,))
+
+
+def _way_out(member: MemberHealth, roster: Roster) -> tuple[Step, ...]:
+    """Return the steps that end a wait for a confirmed snapshot, or none if it can end by itself.
+
+    A member that waits has no digest, and a copy counts only after a majority or all voters have agreed with it.
+    """
+    reports = roster.reports
+    repairs = {e: reports[e.id].condition.repair for e in roster.voters if e.id in reports}
+    waiting = [
+        e for e, repair in repairs.items() if repair.wants_snapshot and repair.is_log_suspect
+    ]
+    copies = [e for e, repair in repairs.items() if repair.is_copy and e not in waiting]
+    with_store = len(roster.voters) - len(waiting)
+    if with_store - len(copies) >= roster.quorum:
+        return ()
+    if any(each.alarm is AlarmType.CORRUPT for each in roster.alarms):
+        # The members differ, so a copy must not outvote the intact one.
+        return (Step('Follow "Members that differ" in `zetcd manual troubleshooting`.'),)
+    more = Step('See "A stuck repair" in `zetcd manual troubleshooting`.')
+    if with_store >= roster.quorum:
+        text = (
+            f"To accept the leader's data, run this on {join_names(copies)}. It removes only an empty marker file, "
+            "and needs no restart:"
+        )
+        return Step(text, "rm DATA_DIR/member/snap/copied-*"), more
+    if member != waiting[0] or not all(each.votes for each in roster.voters):
+        return Step("Change only one member at a time, and only while all members vote."), more
+    text = (
+        f"To accept the leader's data, stop {label(member)}, move its data directory and any separate wal-dir aside, "
+        "and start it again. Leave the other members running."
+    )
+    return Step(text), more
 
 
 def _has_source(report: MemberReport, roster: Roster) -> bool:

@@ -201,5 +201,7 @@ def test_a_second_divergence_makes_the_log_suspect_until_it_is_repaired(
     repair(policy, second, seconds)
     policy.record_damage(LOG, seconds)
     assert policy.ledger.suspect_index() == index
+    assert policy.condition(seconds).is_log_suspect == bool(index)
     policy.observe(WELL, seconds)
+    assert policy.ledger.suspicions() == [(index, seconds)] * bool(index)
     assert policy.ledger.suspect_index() == 0
