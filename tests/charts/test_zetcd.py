@@ -210,7 +210,7 @@ def test_the_sidecar_has_the_script_that_is_tested_with_the_operator():
 
 def test_the_shell_scripts_of_the_project_pass_shellcheck():
     scripts = [*ROOT.glob(".ci/*"), *CHART.glob("files/*.sh"), *ROOT.glob("tests/*/*.sh")]
-    scripts += ROOT.glob("deploy/image/*")
+    scripts += [*ROOT.glob("deploy/image/*"), *ROOT.glob("tools/**/*.sh")]
     done = subprocess.run(
         ["shellcheck", "--severity=warning", *scripts], capture_output=True, text=True, check=False
     )

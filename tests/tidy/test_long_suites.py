@@ -1,12 +1,17 @@
-"""Tests the list of long suites and the script that runs it."""
+"""Tests that the Makefile and the programs in tools/suites agree, and `make test-long`."""
 
 import json
 import os
+import pkgutil
 import re
 import subprocess
+import sys
+from importlib.util import find_spec
 from pathlib import Path
 
 import pytest
+
+from tools.suites import commands, gate
 
 ROOT = Path(__file__).parents[2]
 #: Exclude the variables of the make or the workflow that runs this test.
@@ -31,19 +36,34 @@ def test_make_alone_lists_the_everyday_targets_and_names_the_full_list():
     assert set(targets) < set(run(*hint.split()[-2:]).stdout.splitlines())
 
 
-@pytest.mark.parametrize(
-    ("variable", "options"),
-    [("FIRST_SEED=700", "--seed 700 --count 200"), ("SEED=700", "--seed 700 --count 1")],
-)
-def test_a_first_seed_keeps_the_length_of_a_suite(variable, options):
-    assert f"{options}\n" in run("make", "--dry-run", "damage", variable).stdout
+def test_each_forwarded_target_has_commands_whose_modules_exist():
+    forwarded = re.findall(
+        r"^([\w-]+):.*\n\t@\$\(FORWARD", (ROOT / "Makefile").read_text(), re.MULTILINE
+    )
+    assert sorted(forwarded) == sorted(commands.scripts())
+    modules = re.findall(r"(?:-m|tests\.crashes) (?=(\w+\.[\w.]+))", str(commands.scripts()))
+    assert "tests.robustness.damage" in modules
+    assert [each for each in modules if not find_spec(each)] == []
+
+
+@pytest.mark.slow
+def test_the_gate_sets_known_variables_and_finds_the_function_of_each_need():
+    for part in gate.PARTS:
+        assert set(re.findall(r"(\w+)=", part.name + " " + part.size)) <= set(commands.VARIABLES)
+        assert all(callable(pkgutil.resolve_name(each)) for each in part.needs if ":" in each)
+
+
+@pytest.mark.parametrize(("variable", "count"), [("FIRST_SEED", 200), ("SEED", 1)])
+def test_a_first_seed_keeps_the_length_of_a_suite(variable, count):
+    done = run(sys.executable, "-m", commands.__name__, "--show", "damage", **{variable: "700"})
+    assert done.stdout.endswith(f"--seed 700 --count {count}\n")
 
 
 def test_a_failure_stops_no_other_suite_and_prints_its_replay(tmp_path):
     (tmp_path / "Makefile").write_text("bad:\n\t@false\ngood:\n\t@echo $(FIRST_SEED) > ran\n")
     summary = tmp_path / "summary"
-    command = (ROOT / ".ci/long", "2027-01-02", "bad:MILD=1", "good")
-    done = run(*command, folder=tmp_path, GITHUB_STEP_SUMMARY=str(summary))
+    command = (sys.executable, "-m", "tools.suites.long", "--date=2027-01-02", "bad:MILD=1", "good")
+    done = run(*command, folder=tmp_path, GITHUB_STEP_SUMMARY=str(summary), PYTHONPATH=str(ROOT))
     assert done.returncode == 1
     assert (tmp_path / "ran").read_text() == "27010200000\n"
     for text in (done.stdout, summary.read_text()):

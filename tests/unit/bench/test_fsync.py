@@ -1,5 +1,7 @@
 """Tests the report of the README's benchmark, and what its command does with the tools that it finds."""
 
+import sys
+
 import msgspec
 import pytest
 
@@ -115,8 +117,8 @@ def test_a_missing_or_old_go_is_named_with_the_version_to_install(tmp_path, monk
 
 
 def test_make_checks_the_tools_first_and_can_leave_the_compiled_build_alone():
-    command = ["make", "--dry-run", "bench-sweep", "SWEEP=fsync", "ZETCD_COMPILE=0"]
-    code, said = run_bounded(command, ROOT, 60, {"MAKEFLAGS": ""})
+    command = [sys.executable, "-m", "tools.suites.commands", "--show", "bench-sweep"]
+    code, said = run_bounded(command, ROOT, 60, {"SWEEP": "fsync", "ZETCD_COMPILE": "0"})
     assert code == 0, said
     assert said.index("bench check fsync") < said.index("bench fsync")
     assert "build/release" not in said

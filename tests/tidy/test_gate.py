@@ -1,0 +1,99 @@
+"""Tests the release's gate in a small repository with its own make targets."""
+
+import os
+import subprocess
+import sys
+from pathlib import Path
+
+import psutil
+import pytest
+
+from tests.skips import ALLOWED
+from tests.waiting import wait_until
+from tools.suites import gate
+from tools.suites.long import Suite
+from tools.suites.verdicts import FAILED, NOT_RUN, PASSED, judge
+
+GOOD, FLAKY, HANGS = Suite("good", 1, "COUNT=3"), Suite("flaky", 1), Suite("hangs", 1)
+MAKEFILE = """
+good: ; @echo good $(COUNT) $(SEED) >>ran
+flaky: ; @echo flaky >>ran; test -e mended
+edits: ; @echo >>Makefile
+hangs: ; @trap 'touch tidied' INT; setsid sleep 600 & sh -c "echo $$! >pid; exec sleep 600"
+"""
+
+
+def commit():
+    for command in ("init -q", "add Makefile", "-c user.name=a -c user.email=a@b commit -qm a"):
+        subprocess.run(["git", *command.split()], check=True)
+
+
+@pytest.fixture
+def _repository(tmp_path, monkeypatch):
+    variables = {"PATH": os.environ["PATH"], "PYTHONPATH": str(Path(__file__).parents[2])}
+    for name in os.environ:
+        monkeypatch.delenv(name)
+    for name, value in (variables | {"SEED": "9"}).items():
+        monkeypatch.setenv(name, value)
+    monkeypatch.chdir(tmp_path)
+    Path("Makefile").write_text(MAKEFILE)
+    commit()
+
+
+@pytest.mark.parametrize(
+    ("code", "log", "verdict"),
+    [
+        (0, f"SKIPPED [1] a.py:1: {ALLOWED[0]}\n== 2 passed, 1 skipped in 1.00s ==", PASSED),
+        (0, f"SKIPPED [1] a.py:1: {ALLOWED[0]}\n== 1 skipped in 61.00s (0:01:01) ==", NOT_RUN),
+        (0, "SKIPPED [1] a.py:1: needs Go\n== 2 passed, 1 skipped in 1.00s ==", NOT_RUN),
+        (0, "== 5 deselected in 1.00s ==", NOT_RUN),
+        (0, "0 passed, 0 failed, 2 void, 0 not available", NOT_RUN),
+        (0, "9 passed, 0 failed, 0 void, 1 not available", NOT_RUN),
+        (0, "10 passed, 0 failed, 1 void, 0 not available", PASSED),
+        (2, "needs root\nmake: *** [Makefile:9: compare] Error 2", NOT_RUN),
+        (2, "a cell is worse\nmake: *** [Makefile:9: compare] Error 1", FAILED),
+    ],
+)
+def test_an_exit_code_alone_passes_nothing(code, log, verdict):
+    assert judge("compare", code, log)[0] == verdict
+
+
+@pytest.mark.slow
+@pytest.mark.usefixtures("_repository")
+def test_results_are_kept_for_the_code_that_they_were_run_on(capsys):
+    parts = (FLAKY, GOOD)
+    assert gate.main([], parts) == 1
+    Path("mended").touch()
+    assert gate.main([], parts) == 1
+    assert gate.main(["flaky"], parts) == 0
+    assert "FAILED before" in capsys.readouterr().out
+    assert gate.main([], (*parts, Suite("other", 1, needs=("no-such-program",)))) == 1
+    Path("Makefile").write_text(MAKEFILE + "\n")
+    assert gate.main(["--show"], parts) == 1
+    commit()
+    assert gate.main(["flaky"], parts) == 1
+    assert gate.main(["--accept", "HEAD~"], parts) == 0
+    assert Path("ran").read_text() == "flaky\ngood 3\nflaky\nflaky\n"
+    with pytest.raises(SystemExit, match="does not count"):
+        gate.main([], [Suite("edits", 1)])
+
+
+@pytest.mark.slow
+@pytest.mark.usefixtures("_repository")
+def test_a_part_is_cleaned_up_and_has_no_result_if_the_gate_is_killed():
+    script = f"from tools.suites.gate import *; sys.exit(main([], [{HANGS}]))"
+    with subprocess.Popen([sys.executable, "-c", script]) as running:
+        wait_until(lambda: Path("pid").exists() and Path("pid").read_text(), "the part")
+        stray = psutil.Process(int(Path("pid").read_text()))
+        running.kill()
+    wait_until(lambda: not stray.is_running(), "the end of a process in another session")
+    assert Path("tidied").exists()
+    assert gate.Gate([HANGS], []).latest(HANGS) is None
+
+
+@pytest.mark.slow
+@pytest.mark.usefixtures("_repository")
+def test_a_part_fails_when_its_time_is_up(monkeypatch, capsys):
+    monkeypatch.setattr(gate, "_PREPARATION_MINUTES", 0)
+    assert gate.main([], [HANGS._replace(minutes=0.005)]) == 1
+    assert "its limit is 0.015 min" in capsys.readouterr().out

@@ -1,0 +1,8 @@
+"""Runs the tests and benchmarks behind the Makefile's targets.
+
+commands   the commands of each target, and the options that make's variables become
+long       the list of long suites, with their needs and their sizes in the gate; `make test-long`
+gate       `make gate`, which runs the parts, records their results and prints the table
+guard      bounds one part in time, and ends its processes
+verdicts   decides from its exit code and log whether a part passed
+"""

@@ -1,0 +1,37 @@
+"""Decides from a part's exit code and log whether it passed. An exit code of 0 is not enough: tests may be skipped."""
+
+from __future__ import annotations
+
+import re
+
+from tests.skips import ALLOWED
+
+PASSED, FAILED, NOT_RUN = "passed", "FAILED", "could not run"
+#: These targets exit with 2 if the machine cannot run them, and say why in their last line.
+_REFUSING = ("compare", "layouts", "test-load")
+#: The totals with which pytest and `make robustness` end.
+_TOTALS = re.compile(
+    r"^(?:=+ (.*) in \d+\.\d+s.* =+|(\d+ passed, .* not available))$", re.MULTILINE
+)
+_SKIP = re.compile(r"^SKIPPED \[\d+\] \S+ (.*)$", re.MULTILINE)
+
+
+def judge(target: str, code: int, log: str) -> tuple[str, str]:
+    """Return the verdict, and the reason or the totals."""
+    lines = [each.strip() for each in log.splitlines() if each.strip()]
+    last = next((each for each in reversed(lines) if not re.match(r"make(\[\d+\])?: ", each)), "")
+    totals = "; ".join(map("".join, _TOTALS.findall(log)))
+    totals = re.sub(r", \d+ (deselected|warnings?)", "", totals)
+    if code:
+        # make always exits with 2, but it prints the code of the target's command.
+        is_refused = target in _REFUSING and re.search(rf" {target}\] Error 2$", log, re.MULTILINE)
+        is_counted = re.search(r"\b[1-9]\d* (failed|error)", totals)
+        return (NOT_RUN, last) if is_refused else (FAILED, totals if is_counted else last)
+    skips = _SKIP.findall(log)
+    if unexcused := [each for each in skips if not each.endswith(ALLOWED)]:
+        return NOT_RUN, f"{unexcused[0]} ({totals})"
+    if totals and not re.search(r"\b[1-9]\d* passed", totals):
+        return NOT_RUN, f"{skips[0] if skips else 'no test passed'} ({totals})"
+    if re.search(r"\b[1-9]\d* not available", totals):
+        return NOT_RUN, f"some faults are not available here ({totals})"
+    return PASSED, totals
