@@ -42,7 +42,11 @@ def run_demo(endpoints: Sequence[str], report: Callable[[str], None]) -> None:
         event = response.events[0]
         shown = f"{event.type.name} {event.kv.key.decode()} = {event.kv.value.decode()}"
         report(f"  watch on {last}: {shown}, revision {event.kv.mod_revision}")
-    for line in next_steps(endpoints):
+        members = client.member_list().members
+    # etcdctl reads the same variable as zetcdctl, so suggest the URLs that both can use.
+    for line in next_steps(
+        sorted(url for each in members for url in each.client_urls) or endpoints
+    ):
         report(line)
 
 

@@ -231,6 +231,7 @@ def test_the_demo_shows_the_state_and_commands_that_work_and_no_log(cluster: Loc
     assert "actor=" not in shown
     assert "actor=" in (cluster.directory / "node1" / "log").read_text()
     commands = shown.partition("another terminal:\n")[2].partition("Press Ctrl-C")[0].splitlines()
+    assert f"ETCDCTL_ENDPOINTS=http://127.0.0.1:{where[-1]},http://" in commands[0]
     script = "\n".join(each for each in commands if not each.endswith("watch key"))
     code, output = run_bounded(["bash", "-euc", script], ROOT, 2 * PATIENCE_SECONDS)
     assert code == 0, output
