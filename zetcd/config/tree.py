@@ -36,7 +36,7 @@ QUOTA_BYTES_DEFAULT = 2 * GIB
 #: Minimum size of the LMDB map. It reserves only address space, not memory or disk space.
 MAP_BYTES_MIN = 256 * GIB
 #: LMDB map size as a multiple of the quota. If value sizes change frequently, the file can become fragmented and grow
-#: to three times the quota, because large values require contiguous pages.
+#: to 3.7 times the quota, because large values require contiguous pages.
 _MAP_QUOTAS = 8
 
 
