@@ -38,7 +38,11 @@ _RESULTS = FOLDER / "results.json"
 #: A part may take this many times its estimate, plus the time for its first downloads and builds.
 _PATIENCE, _PREPARATION_MINUTES = 3, 20
 #: The caller's variables must not change a part. Without ZETCD_NO_SKIPS, a skip is told apart from a failure.
-_NOT_INHERITED = (*VARIABLES, "MAKEFLAGS", "MAKELEVEL", "PYTEST_ADDOPTS", "ZETCD_NO_SKIPS")
+_NOT_INHERITED = (
+    *VARIABLES,
+    *("MAKEFLAGS", "MAKELEVEL", "PYTEST_ADDOPTS", "ZETCD_NO_SKIPS"),
+    *("ZETCD_EXTENSION", "ZETCD_RIG_IMAGE", "ZETCD_TEST_ETCD", "ZETCD_TEST_RELEASE", "ZETCD_WHEEL"),
+)
 _PENDING = "not run yet"
 
 
@@ -95,8 +99,9 @@ class Gate:
             print(f"[{number}/{len(parts)}] {part.name}; about {left:g} min are left", flush=True)
             reason = part.obstacle()
             outcome = (NOT_RUN, reason) if reason else self._attempt(part, lock)
-            if uncommitted() or tree_of("HEAD") != self.tree:
-                sys.exit(f"zetcd: the code changed while {part.name} ran, so it does not count")
+            if (changes := uncommitted()) or tree_of("HEAD") != self.tree:
+                what = changes[0] if changes else "the commit"
+                sys.exit(f"zetcd: {what} changed while {part.name} ran, so it does not count")
             self.results.append(result := Result(part.name, self.commit, self.tree, *outcome))
             draft = _RESULTS.with_suffix(".new")
             with draft.open("w") as file:
@@ -130,7 +135,9 @@ class Gate:
             notes.append("accepted from other code")
         if verdict != PASSED:
             notes.append(result.log)
-        elif any(each[:4] == (*result[:3], FAILED) for each in self.results):
+        elif (part.name, result.tree, FAILED) in {
+            (x.part, x.tree, x.verdict) for x in self.results
+        }:
             notes.append("FAILED before on the same code")
         details = "; ".join(filter(None, notes))
         return part.name, verdict, result.commit, f"{result.minutes:.1f}", details
