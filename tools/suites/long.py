@@ -49,7 +49,7 @@ class Suite(NamedTuple):
 #: The gate's other parts do not cover the overlapping tests in these folders.
 _UNCOVERED = "tests/compatibility tests/manual tests/surroundings"
 #: The chart's basic story, and its upgrades from the recent releases.
-_OLD = " or ".join(f"0.{minor}.0" for minor in range(3, 9))
+_OLD = " or ".join(f"0.{minor}.0" for minor in range(3, 10))
 _STORIES = f"three_members_survive or go_up_and_back and not ({_OLD})"
 LONG_SUITES = (
     Suite("test-overlapping", 12, f"PYTEST='{_UNCOVERED}'", (ROOT, "go")),
@@ -86,7 +86,7 @@ LONG_SUITES = (
     Suite("test-s3", 2, needs=("micromamba",)),
     Suite("clients", 6, needs=(*TOOLCHAINS, "micromamba", "patroni")),
     Suite("test-install", 4, needs=TOOLCHAINS),
-    Suite("test-compose", 4, "PYTEST='-k test_image.py'", CONTAINERS),
+    Suite("test-compose", 5, needs=(*CONTAINERS, "patroni")),
     Suite("test-vm", 8, "MATCH=power_cut", (*CONTAINERS, "mmdebstrap", "qemu-system-x86_64")),
     Suite("test-kubernetes", 10, f"MATCH='{_STORIES}'", CONTAINERS),
 )
