@@ -59,7 +59,7 @@ class Result(NamedTuple):
 
 def tree_of(commit: str) -> str:
     """Return the hash of a commit's files."""
-    return output("git", "rev-parse", "--verify", "--quiet", f"{commit}^{{tree}}")
+    return output("git", "log", "-1", "--format=%T", commit, "--")
 
 
 def uncommitted() -> list[str]:
