@@ -65,7 +65,7 @@ _WRONG_ARCHIVE = (
 _SEEDS = "tests/simulation/test_simulation.py::test_promises_hold"
 _LIFECYCLE = "tests/lifecycle/test_lifecycle.py::test_a_lifecycle_keeps_every_promise"
 _CASE = "tests/surroundings/test_cases.py::test_that"
-_LOAD = "tests/differential/test_load.py::test_zetcd_serves_what_etcd_serves"
+_LOAD = "tests/rig/test_load.py::test_zetcd_serves_what_etcd_serves"
 _SEARCH = "tests/search/test_search.py::test_no_order_of_events_breaks_a_promise"
 _OPERATOR = "tests/simulation/operator/test_operator_simulation.py::test_the_invariants_hold_under_random_faults"
 #: Slow tests that are excluded from CI and run by `make test-overlapping`. Each test id prefix maps to the test that
@@ -109,7 +109,7 @@ OVERLAPPING = {
     f"{_UPGRADE}[0.3.0]": "tests/compatibility/test_downgrade.py",
     f"{_SEEDS}[1]": f"{_SEEDS}[0]",
     _LIFECYCLE: "tests/manual/test_manual.py",
-    "tests/layouts/test_layouts.py::test_clients_fare": f"{_REAL}/test_stalled_disk.py",
+    "tests/rig/test_cells.py::test_a_layout": f"{_REAL}/test_stalled_disk.py",
     f"{_ROUND}[10000 leases": f"{_REAL}/test_watch_lease.py",
     f"{_ROUND}[50 watchers": f"{_REAL}/test_watch_bursts.py",
     f"{_ROUND}[kill -9 apply-0": f"{_REAL}/test_actor_faults.py",

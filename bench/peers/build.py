@@ -78,9 +78,8 @@ PROGRAMS: Final[dict[str, Program]] = {
         "tests/clients/apiserver",
         flags=("-gcflags=k8s.io/...=-N -l -dwarf=false", "-ldflags=-s -w"),
     ),
-    "stories": Program("tests/differential/load/driver"),
-    "layouts": Program("tests/layouts/driver"),
-    "bystander": Program("tests/bystanders/driver"),
+    "stories": Program("tests/rig/drivers", "./stories"),
+    "clients": Program("tests/rig/drivers", "./clients"),
 }
 
 

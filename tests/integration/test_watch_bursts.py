@@ -1,7 +1,7 @@
 """Tests bursts of native watches and "from now" watches on a follower, using real processes.
 
 To run the bursts at full size, use ``ZETCD_WATCHES=100000`` and ``--timeout=0``. The gRPC burst tests are in
-`tests/differential/load`.
+`tests/rig/stories.py`.
 """
 
 from __future__ import annotations

@@ -1,11 +1,12 @@
 """Runs bystanders: the probes, scrapes, lists and watches that surround a member in production.
 
-The Go program in ``driver`` receives a `Spec` and its endpoints as arguments, and prints one `Observation` per line.
-When its input closes, it waits for its outstanding calls and exits.
+The Go program in ``drivers/clients`` receives a `Spec` and its endpoints as arguments, and prints one
+`Observation` per line. When its input closes, it waits for its outstanding calls and exits.
 """
 
 from __future__ import annotations
 
+import os
 import subprocess
 from collections.abc import Callable, Iterator, Mapping, Sequence
 from pathlib import Path
@@ -29,7 +30,7 @@ class Spec(msgspec.Struct):
 class Observation(msgspec.Struct):
     """The result of one call, or one response of a watch. Its times are those of `time.monotonic`."""
 
-    #: An HTTP path, "connect", "list", "watch", or "created" for the first response of a watch.
+    #: An HTTP path, "connect", "list", "watch", "created" for the first response of a watch, or a kind from `clients`.
     kind: str
     began: float
     ended: float
@@ -46,31 +47,33 @@ class Observation(msgspec.Struct):
 def bystanders_missing() -> str:
     """Build the program. Return why this machine cannot do that, or "" if it can."""
     try:
-        build_program("bystander")
+        build_program("clients")
     except BuildUnavailable as error:
         return str(error)
     return ""
 
 
-class Bystander:
+class Observer:
     """One running process, which writes its observations to the file ``output``."""
 
-    def __init__(self, spec: Spec, endpoints: Sequence[str], output: Path) -> None:
-        self._spec, self._output = spec, output
-        command = [build_program("bystander"), msgspec.json.encode(spec), *endpoints]
-        with output.open("wb") as file:
-            self._process = subprocess.Popen(command, stdin=subprocess.PIPE, stdout=file)
+    def __init__(self, command: Sequence[object], output: Path, **variables: str) -> None:
+        self._output = output
+        with output.open("wb") as file, output.with_suffix(".log").open("wb") as log:
+            self._process = subprocess.Popen(
+                command,
+                stdin=subprocess.PIPE,
+                stdout=file,
+                stderr=log,
+                env=os.environ | variables,
+                start_new_session=True,
+            )
 
-    def wait_ready(self) -> None:
-        """Wait until the watches exist and a list has succeeded, so that a broken bystander cannot go unnoticed."""
-        is_ready = poll(
-            lambda: len(self.seen("created")) >= len(self._spec.watched) and self.lists()
-        )
-        assert is_ready, f"{self._output.stem} is not served: {self.seen()[-8:]}"
+    def end_input(self) -> None:
+        """Start no more calls."""
+        self._process.stdin.close()
 
-    def finish(self) -> None:
-        """Start no more calls, and wait for the outstanding ones."""
-        self._process.communicate(timeout=PATIENCE_SECONDS)
+    def wait_calls(self) -> None:
+        self._process.wait(PATIENCE_SECONDS)
 
     def close(self) -> None:
         with self._process:
@@ -79,10 +82,25 @@ class Bystander:
     def seen(self, *kinds: str) -> list[Observation]:
         """Return the observations of the given kinds, or all of them."""
         code = self._process.poll() or 0
-        assert code <= 0, f"{self._output.stem} exited with {code}"
+        assert code <= 0, (
+            f"{self._output.stem} exited: {self._output.with_suffix('.log').read_text()[-300:]}"
+        )
         lines = self._output.read_bytes().split(b"\n")[:-1]
         found = (msgspec.json.decode(line, type=Observation) for line in lines)
         return [each for each in found if not kinds or each.kind in kinds]
+
+
+class Bystander(Observer):
+    def __init__(self, spec: Spec, endpoints: Sequence[str], output: Path) -> None:
+        super().__init__([build_program("clients"), msgspec.json.encode(spec), *endpoints], output)
+        self._spec = spec
+
+    def wait_ready(self) -> None:
+        """Wait until the watches exist and a list has succeeded, so that a broken bystander cannot go unnoticed."""
+        is_ready = poll(
+            lambda: len(self.seen("created")) >= len(self._spec.watched) and self.lists()
+        )
+        assert is_ready, f"{self._output.stem} is not served: {self.seen()[-8:]}"
 
     def lists(self) -> list[Observation]:
         """Return the lists that succeeded."""

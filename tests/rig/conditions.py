@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import contextlib
 import os
+from collections.abc import Callable
 from concurrent.futures import ThreadPoolExecutor
 from dataclasses import dataclass, field
 
@@ -95,19 +96,62 @@ class GrownStore(Fault):
         write_all(cluster, range(0, self.keys, _KEYS_PER_TRANSACTION), request)
 
 
-def write_all(cluster: Cluster, numbers: range, request) -> None:
-    """Commit the transaction ``request(number)`` for each number, repeating those that fail."""
+@dataclass
+class StoreLocation(Fault):
+    """zetcd's store is in "memory" or on "disk" when the clients start. etcd's is always on disk."""
 
-    def commits(number: int) -> object:
-        with contextlib.suppress(ZetcdError):
-            return client.call(request(number), TxnResponse)
-        return None
+    location: str
 
+    def equip(self, node: Node) -> None:
+        if self.location == "disk":
+            node.settings += '[apply]\nstore-location = "disk"\n'
+
+    def prepare(self, cluster: Cluster) -> None:
+        for node in cluster.running:
+            if not node.system.etcd:
+                wait_until(
+                    lambda node=node: (
+                        node.actor("apply-0").facts.get("store", "disk") == self.location
+                    ),
+                    f"the store's location is {self.location}",
+                )
+
+
+@dataclass
+class MemberDown(Fault):
+    """The last member is stopped, and misses this much of the log."""
+
+    missed_mib: int = 0
+
+    def prepare(self, cluster: Cluster) -> None:
+        cluster.nodes[-1].stop()
+        # The value is in the branch that is not taken, so the store stays small and stays where it is.
+        small, large = PutRequest(b"filler", b""), PutRequest(b"filler", os.urandom(1 << 20))
+        write_all(
+            cluster,
+            range(self.missed_mib),
+            lambda _: TxnRequest(success=(small,), failure=(large,)),
+        )
+
+
+def write_all(cluster: Cluster, numbers: range, request: Callable[[int], TxnRequest]) -> None:
+    """Commit the transaction ``request(number)`` for each number."""
     with (
         Client(cluster.leader().endpoint, timeout=30) as client,
         ThreadPoolExecutor(_WRITERS) as pool,
     ):
-        list(pool.map(lambda each: wait_until(lambda: commits(each), "a write succeeds"), numbers))
+        list(pool.map(lambda each: commit(client, request(each)), numbers))
+
+
+def commit(client: Client, request: TxnRequest) -> TxnResponse:
+    """Repeat a transaction until it succeeds."""
+
+    def attempt() -> TxnResponse | None:
+        with contextlib.suppress(ZetcdError):
+            return client.call(request, TxnResponse)
+        return None
+
+    return wait_until(attempt, "a write succeeds")
 
 
 _THIN = Line(megabits=50)

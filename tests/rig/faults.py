@@ -11,6 +11,7 @@ from functools import cached_property
 from pathlib import Path
 
 from tests.rig.cluster import Cluster
+from tests.rig.judge import Counts
 from tests.rig.node import Node
 from tests.waiting import poll
 from zetcd.client import Client
@@ -33,6 +34,8 @@ class Stage:
     complaints: list[str] = field(default_factory=list)
     #: Measurements to show in the summary table.
     notes: list[str] = field(default_factory=list)
+    #: What the event has cost the clients that it brought itself.
+    costs: dict[str, Counts] = field(default_factory=dict)
 
     def expect(self, is_so: bool, what: str) -> None:
         """Record a violation if ``is_so`` is false."""

@@ -9,11 +9,12 @@ import sysconfig
 import tempfile
 import tomllib
 import zipfile
-from collections.abc import Mapping
-from dataclasses import dataclass, field
+from collections.abc import Mapping, Sequence
+from dataclasses import dataclass, field, replace
+from functools import partial
 from pathlib import Path
 
-from bench.peers.build import build_program
+from bench.peers.build import ROOT, build_program
 from tests.compatibility import released
 from tests.compatibility.record import RELEASES
 
@@ -67,7 +68,25 @@ def release(name: str, *, is_compiled: bool = False) -> System:
     if not folder.exists():
         print(f"compiling {name} into {folder}, which takes minutes", file=sys.stderr)
         _compile(RELEASES[name], folder)
-    return System(name, {"PYTHONPATH": str(folder), "PYTHONSAFEPATH": "1"})
+    return System(name, _imported_from(folder))
+
+
+def sources() -> System:
+    """Return this tree without compiling, whichever build the tests import."""
+    return System("tree", _imported_from(ROOT))
+
+
+def named(names: Sequence[str], *, is_compiled: bool) -> list[System]:
+    """Return the systems for "tree", "etcd" and version numbers. One that is named twice gets a second name."""
+    makers = {"tree": (lambda: TREE) if is_compiled else sources, "etcd": etcd}
+    found = [makers.get(each, partial(release, each, is_compiled=is_compiled))() for each in names]
+    return [
+        replace(x, name=x.name + "-again" * names[:at].count(x.name)) for at, x in enumerate(found)
+    ]
+
+
+def _imported_from(folder: Path) -> dict[str, str]:
+    return {"PYTHONPATH": str(folder), "PYTHONSAFEPATH": "1"}
 
 
 def _compile(revision: str, folder: Path) -> None:

@@ -210,7 +210,7 @@ def _faults() -> dict[str, str | list[str]]:
         "damage": suite("tests.robustness.damage", seeds(200)),
         "disk-faults": suite("tests.robustness.disk_faults", seeds(50)),
         "layouts": suite(
-            "tests.layouts",
+            "tests.rig layouts",
             *(seeds(30), options("JOBS", "SYSTEMS"), each_word("ROW", "--")),
             *(options("CASE"), switches("KEEP")),
         ),
@@ -231,7 +231,7 @@ def _faults() -> dict[str, str | list[str]]:
         "setup-sequences": suite("tests.manual.sequences", seeds(20)),
         "disasters": suite("tests.manual.sequences --disasters", seeds(84)),
         "test-frameworks": pytest("-v -m frameworks tests/frameworks"),
-        "test-load": suite("tests.differential.load", match()),
+        "test-load": suite("tests.rig load", match()),
     }
 
 

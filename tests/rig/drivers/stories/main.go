@@ -10,6 +10,7 @@ import (
 	"context"
 	"encoding/json"
 	"fmt"
+	"net"
 	"os"
 	"strconv"
 	"sync"
@@ -17,6 +18,7 @@ import (
 
 	clientv3 "go.etcd.io/etcd/client/v3"
 	"go.uber.org/zap"
+	"google.golang.org/grpc"
 )
 
 // patience ends a story that hangs. It is no measure of speed.
@@ -44,7 +46,12 @@ type outcome struct {
 
 // client returns a new client with connections of its own, which knows all endpoints.
 func (r *run) client() *clientv3.Client {
-	client, err := clientv3.New(clientv3.Config{Endpoints: r.endpoints, Logger: zap.NewNop()})
+	// Go's own dialer sends a keep-alive probe after 15 s, which reveals a reset that was lost on a full link.
+	dialer := grpc.WithContextDialer(func(ctx context.Context, address string) (net.Conn, error) {
+		return new(net.Dialer).DialContext(ctx, "tcp", address)
+	})
+	client, err := clientv3.New(clientv3.Config{
+		Endpoints: r.endpoints, Logger: zap.NewNop(), DialOptions: []grpc.DialOption{dialer}})
 	if err != nil {
 		panic(err)
 	}

@@ -1,4 +1,4 @@
-"""Checks that zetcd handles any load that etcd does, using short versions of the scenarios in ``load``."""
+"""Checks that zetcd handles any load that etcd does, using short versions of the stories."""
 
 from __future__ import annotations
 
@@ -7,8 +7,8 @@ from pathlib import Path
 import pytest
 
 from bench.peers.build import BuildUnavailable, build_program
-from tests.differential.load.run import run
-from tests.differential.load.stories import STORIES, Story
+from tests.rig.stories import STORIES, Story, errors_in
+from tests.rig.systems import TREE, etcd
 
 # Building etcd for the first time takes minutes.
 pytestmark = [pytest.mark.integration, pytest.mark.timeout(2400)]
@@ -23,6 +23,8 @@ def test_zetcd_serves_what_etcd_serves(story: Story, tmp_path: Path) -> None:
         build_program("stories")
     except BuildUnavailable as error:
         pytest.skip(f"no etcd to compare with: {error}")
-    errors = run(story, story.short, "zetcd", tmp_path / "zetcd").errors
-    # etcd is only run on failure, to show whether the scenario is too demanding for this machine or for any store.
-    assert not errors, f"etcd: {run(story, story.short, 'etcd', tmp_path / 'etcd').errors}"
+    outcome = story.tell(story.short, TREE, tmp_path / "zetcd")
+    # etcd is only run on failure, to show whether the story is too demanding for this machine or for any store.
+    assert not errors_in(outcome), (
+        f"etcd: {story.tell(story.short, etcd(), tmp_path / 'etcd').notes}"
+    )

@@ -1,4 +1,4 @@
-"""The ways to deploy a cluster and to impair its disks, and how a seed chooses among them."""
+"""The rows of `make layouts`: the ways to deploy a cluster and to impair its disks, and how a seed chooses."""
 
 from __future__ import annotations
 
@@ -6,13 +6,20 @@ import itertools
 import random
 from dataclasses import dataclass
 
+from tests.rig.clients import Caller, callers
+from tests.rig.conditions import MemberDown, MemoryLimit, StoreLocation
+from tests.rig.disk_trouble import DiskTrouble
+from tests.rig.judge import Judge
+from tests.rig.run import Scenario
+
+#: Four calls are two seconds of a client's load, which is the longest randomized election timeout.
+JUDGE = Judge({"failed_calls": 4, "lost_leases": 0, "ended_watches": 0, "surprises": 0})
 ROWS = {
     "members": ("one", "three", "one-down", "one-behind"),
     "store": ("memory", "disk", "container"),
     "disks": ("leader", "follower", "all"),
     "fault": ("slow", "stalled", "hiccups", "neighbour"),
 }
-_DELAYS_SECONDS = (0.1, 0.3, 1.0)
 
 
 @dataclass(frozen=True)
@@ -38,25 +45,20 @@ class Layout:
         everyone = [self.seed % 2, 1 - self.seed % 2, 2]
         return {"leader": [0], "follower": [1], "all": everyone}[self.disks]
 
-    @property
-    def delay_seconds(self) -> float:
-        """How long a slow disk takes for each request."""
-        return _DELAYS_SECONDS[self.seed % len(_DELAYS_SECONDS)]
-
-    @property
-    def freezes(self) -> bool:
-        """Whether hiccups freeze the file system. Unlike a short stall, that always blocks a store on disk."""
-        return self.fault == "hiccups" and self.seed % 2 == 0
-
-    def endpoint_choices(self, urls: list[str]) -> dict[str, list[str]]:
-        """Return the endpoints of a client that knows "one" member, and of a client that knows "all" of several."""
-        first = self.impaired[0]
-        several = {"all": urls[first:] + urls[:first]} if self.size > 1 else {}
-        return {"one": [urls[first]], **several}
+    def scenario(self) -> Scenario:
+        is_contained, first = self.store == "container", self.impaired[0]
+        store = MemoryLimit(512, shared_mib=64) if is_contained else StoreLocation(self.store)
+        down = {"one-down": (MemberDown(),), "one-behind": (MemberDown(missed_mib=90),)}
+        several = {"all": tuple((first + each) % 3 for each in range(3))} if self.size > 1 else {}
+        trouble = DiskTrouble(self.fault, self.impaired, self.seconds, self.seed)
+        trouble.wakes_members = self.members == "one-behind"
+        clients = callers(Caller(), one=(first,), **several)
+        return Scenario(trouble, (store, *down.get(self.members, ())), clients, self.size)
 
     def __str__(self) -> str:
-        rows = " ".join(f"{row}={getattr(self, row)}" for row in ROWS) + " (frozen)" * self.freezes
-        return rows + (f" ({self.delay_seconds:g} s)" if self.fault == "slow" else "")
+        return (
+            " ".join(f"{row}={getattr(self, row)}" for row in ROWS) + self.scenario().event.variant
+        )
 
 
 #: Layouts in which an earlier release is worse than etcd.

@@ -1,4 +1,4 @@
-// Command driver probes, scrapes, lists and watches. ../process.py describes its input and output.
+// Command clients is one bystander, clientv3 client or JSON client. ../../clients.py describes its input and output.
 package main
 
 import (
@@ -27,6 +27,11 @@ const (
 type spec struct {
 	Listed, Authority, User, Password string
 	Watched                           []string
+	// These describe a client that writes. A bystander has no protocol.
+	Name, Protocol     string
+	TTL, Leases        int
+	Replaces           bool
+	Interval, Deadline float64
 }
 
 type observation struct {
@@ -47,11 +52,19 @@ var (
 func main() {
 	var s spec
 	must(json.Unmarshal([]byte(os.Args[1]), &s))
-	config := configure(s, os.Args[2:])
 	go func() {
 		io.Copy(io.Discard, os.Stdin)
 		close(inputClosed)
 	}()
+	if s.Protocol == "" {
+		standBy(s, configure(s, os.Args[2:]))
+	} else {
+		write(s, os.Args[2:])
+	}
+	calls.Wait()
+}
+
+func standBy(s spec, config clientv3.Config) {
 	client, err := clientv3.New(config)
 	for ; err != nil; client, err = clientv3.New(config) {
 		report(observation{Kind: "connect", Began: now()}, err)
@@ -71,7 +84,6 @@ func main() {
 		}
 		repeat("/metrics", scrapeInterval, fetch(web, endpoint+"/metrics"))
 	}
-	calls.Wait()
 }
 
 func configure(s spec, endpoints []string) clientv3.Config {

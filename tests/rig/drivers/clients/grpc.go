@@ -11,8 +11,8 @@ import (
 // grpcClient is clientv3 with its default retries and load balancing.
 type grpcClient struct{ *clientv3.Client }
 
-func newGRPCClient(s spec) grpcClient {
-	c, err := clientv3.New(clientv3.Config{Endpoints: s.Endpoints, DialTimeout: setupTimeout})
+func newGRPCClient(endpoints []string) grpcClient {
+	c, err := clientv3.New(clientv3.Config{Endpoints: endpoints, DialTimeout: setupTimeout})
 	must(err)
 	return grpcClient{c}
 }
@@ -27,22 +27,18 @@ func (c grpcClient) get(ctx context.Context, key string) error {
 	return err
 }
 
-func (c grpcClient) lease(ctx context.Context, key string, ttl int) error {
+func (c grpcClient) lease(ctx context.Context, key string, ttl int) (func() error, error) {
 	granted, err := c.Grant(ctx, int64(ttl))
 	if err != nil {
-		return err
+		return nil, err
 	}
-	renewals, err := c.KeepAlive(context.Background(), granted.ID)
-	if err != nil {
-		return err
-	}
-	go func() {
-		for range renewals {
-		}
-		report("lease", 0, errors.New("the keep-alive channel closed"))
-	}()
 	_, err = c.Put(ctx, key, "", clientv3.WithLease(granted.ID))
-	return err
+	return func() error {
+		renewals, err := c.KeepAlive(context.Background(), granted.ID)
+		for err == nil && <-renewals != nil {
+		}
+		return errors.Join(errors.New("the keep-alive channel closed"), err)
+	}, err
 }
 
 func (c grpcClient) watch(key string) error {
@@ -53,11 +49,11 @@ func (c grpcClient) watch(key string) error {
 	go func() {
 		for response := range responses {
 			if response.Err() != nil || len(response.Events) > 0 {
-				report("watch", 0, response.Err())
+				note("watch", response.Err())
 				return
 			}
 		}
-		report("watch", 0, errors.New("the watch channel closed"))
+		note("watch", errors.New("the watch channel closed"))
 	}()
 	return nil
 }

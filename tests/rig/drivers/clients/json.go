@@ -24,10 +24,10 @@ type jsonClient struct {
 	http      http.Client
 }
 
-func newJSONClient(s spec) *jsonClient {
-	timeout := seconds(s.Deadline / float64(len(s.Endpoints)))
+func newJSONClient(s spec, endpoints []string) *jsonClient {
+	timeout := seconds(s.Deadline / float64(len(endpoints)))
 	transport := &http.Transport{ResponseHeaderTimeout: timeout}
-	return &jsonClient{endpoints: s.Endpoints, http: http.Client{Transport: transport}}
+	return &jsonClient{endpoints: endpoints, http: http.Client{Transport: transport}}
 }
 
 // attempt sends one request. An error from read counts as a transport error.
@@ -88,21 +88,18 @@ func (c *jsonClient) get(ctx context.Context, key string) error {
 	return c.call(ctx, "kv/range", object{"key": []byte(key)}, &object{})
 }
 
-func (c *jsonClient) lease(ctx context.Context, key string, ttl int) error {
+func (c *jsonClient) lease(ctx context.Context, key string, ttl int) (func() error, error) {
 	var granted struct{ ID string }
 	if err := c.call(ctx, "lease/grant", object{"TTL": ttl}, &granted); err != nil {
-		return err
+		return nil, err
 	}
-	go func() {
-		third := seconds(float64(ttl) / 3)
-		var err error
-		for err == nil {
+	third := seconds(float64(ttl) / 3)
+	return func() (err error) {
+		for ; err == nil; err = c.renew(granted.ID, 2*third) {
 			time.Sleep(third)
-			err = c.renew(granted.ID, 2*third)
 		}
-		report("lease", 0, err)
-	}()
-	return c.call(ctx, "kv/put", object{"key": []byte(key), "lease": granted.ID}, &object{})
+		return err
+	}, c.attempt(ctx, "kv/put", object{"key": []byte(key), "lease": granted.ID}, into(&object{}))
 }
 
 func (c *jsonClient) renew(id string, remaining time.Duration) error {
@@ -145,10 +142,10 @@ func (c *jsonClient) watch(key string) error {
 			case result == nil:
 				return errors.New("the stream failed")
 			case result.Canceled || result.Compacted > 0:
-				report("watch", 0, fmt.Errorf("canceled at revision %d, compacted to %d", next, result.Compacted))
+				note("watch", fmt.Errorf("canceled at revision %d, compacted to %d", next, result.Compacted))
 				return nil
 			case len(result.Events) > 0:
-				report("watch", 0, nil)
+				note("watch", nil)
 				return nil
 			case next == 0:
 				next = result.Header.Revision + 1

@@ -1,0 +1,76 @@
+"""Formats the results as tables."""
+
+from __future__ import annotations
+
+from tests.rig.judge import Judge, Outcome, Run, has_crashed, is_incomplete
+
+_TOTALS = ("failed_calls", "lost_leases", "ended_watches", "surprises", "elections")
+
+
+def details(runs: list[Run]) -> str:
+    """Return the failed calls and the losses of each client in each run."""
+    finished = [each for run in runs for each in run.values() if each.strikes]
+    names = [name for each in finished[:1] for name in each.strikes[0] if name != "cluster"]
+    rows, remarks = [["run", "system", *names, "elections", "pauses"]], []
+    for number, run in enumerate(runs, 1):
+        for system, each in run.items():
+            said = filter(None, (each.error, *each.crashes, *each.notes))
+            remarks += [f"  run {number}, {system}: {text}" for text in said]
+            if each.strikes:
+                pauses = " ".join(f"{x:.1f}" for x in each.samples("cluster", "pause"))
+                cells = [_cell(each, name) for name in names]
+                rows.append([str(number), system, *cells, str(each.total("elections")), pauses])
+    return "\n".join([table(rows), *remarks])
+
+
+def summary(results: dict[str, list[Run]], judge: Judge) -> str:
+    """Return one row for each scenario."""
+    systems = list(next(iter(results.values()))[0])
+    rows = [["scenario", *systems, "runs", "verdict"]]
+    for title, runs in results.items():
+        totals = [_totals([run[each] for run in runs if each in run]) for each in systems]
+        rows.append([title, *totals, str(len(runs)), conclusion(runs, judge)])
+    legend = (
+        "Failed calls / lost leases / ended watches / surprises / elections, and the mean pause"
+    )
+    return f"{legend}, in the first finished run:\n{table(rows)}"
+
+
+def grid(results: dict[str, list[Run]], judge: Judge) -> str:
+    """Return the verdicts of cells that are named EVENT/CONDITION, with a row for each event."""
+    verdicts = {
+        tuple(name.split("/")): conclusion(runs, judge).partition(" (")[0]
+        for name, runs in results.items()
+    }
+    events, conditions = (list(dict.fromkeys(each)) for each in zip(*verdicts, strict=True))
+    rows = [[event, *(verdicts.get((event, each), "-") for each in conditions)] for event in events]
+    return table([["", *conditions], *rows])
+
+
+def conclusion(runs: list[Run], judge: Judge) -> str:
+    found = {each: judge.worse(runs, each) for each in runs[0]}
+    parts = [f"worse than {each} ({', '.join(ways)})" for each, ways in found.items() if ways]
+    parts += ["crashed"] * has_crashed(runs)
+    if errors := [each.error for run in runs for each in run.values() if not each.strikes]:
+        parts.append(f"{'could not run' if is_incomplete(runs) else 'repeated'} ({errors[-1]})")
+    return ", ".join(parts) or ("ok" if len(runs) == 1 else "noise")
+
+
+def _cell(outcome: Outcome, client: str) -> str:
+    losses = {"lease": "lost_leases", "watch": "ended_watches", "surprise": "surprises"}
+    counted = (
+        f" {word}={n}" for word, each in losses.items() if (n := outcome.total(each, client))
+    )
+    return f"{outcome.total('failed_calls', client)}/{outcome.total('calls', client)}{''.join(counted)}"
+
+
+def _totals(outcomes: list[Outcome]) -> str:
+    first = next((each for each in outcomes if each.strikes), None)
+    if first is None:
+        return "-"
+    return "/".join(str(first.total(each)) for each in _TOTALS) + f" {first.total('pause'):.1f} s"
+
+
+def table(rows: list[list[str]]) -> str:
+    widths = [max(map(len, column)) for column in zip(*rows, strict=True)]
+    return "\n".join("  " + "  ".join(map(str.ljust, row, widths)).rstrip() for row in rows)

@@ -1,0 +1,57 @@
+"""The table of `make compare`: every event under every condition."""
+
+from __future__ import annotations
+
+import random
+
+from tests.rig.clients import Caller, callers
+from tests.rig.conditions import CONDITIONS
+from tests.rig.events import JoinLearner, LoseMember, PowerLoss, ResetLink, SaveSnapshot
+from tests.rig.judge import Judge
+from tests.rig.run import Scenario
+from tests.rig.stories import LargeValue
+
+JUDGE = Judge(
+    {
+        "failed_calls": 4,
+        "lost_leases": 0,
+        "ended_watches": 0,
+        "surprises": 0,
+        "elections": 0,
+        "pause": 0.2,
+    },
+    share=0.1,
+)
+_WORKLOAD = Caller(interval=0.4, deadline=5, ttl=5, leases=4, replaces=True)
+#: Each event, how often it happens in a run, and the member at which the clients that know all members start.
+EVENTS = {
+    "leader-killed": (LoseMember("killed"), 10, 0),
+    "leader-frozen": (LoseMember("frozen"), 5, 0),
+    "leader-stopped": (LoseMember("stopped"), 3, 0),
+    "link-reset": (ResetLink(), 5, 0),
+    "power-loss": (PowerLoss(number=2), 3, 2),
+    "learner-joins": (JoinLearner(), 2, 0),
+    "snapshot-saved": (SaveSnapshot(), 3, 0),
+    "large-value": (LargeValue(), 2, 1),
+}
+#: The clients that know one member stay at member 1, which no event takes away.
+CELLS = {
+    f"{name}/{condition}": Scenario(
+        event,
+        faults,
+        callers(_WORKLOAD, one=(1,), all=(first, (first + 1) % 3, (first + 2) % 3)),
+        strikes=strikes,
+    )
+    for name, (event, strikes, first) in EVENTS.items()
+    for condition, faults in CONDITIONS.items()
+}
+
+
+def matching(words: list[str]) -> list[str]:
+    """Return the cells that are named, or whose event or condition is."""
+    return [name for name in CELLS if {name, *name.split("/")} & set(words)]
+
+
+def draw(names: list[str], seed: int, count: int) -> list[str]:
+    """Return the cells that a seed chooses, in the table's order."""
+    return sorted(random.Random(seed).sample(names, min(count, len(names))), key=names.index)
