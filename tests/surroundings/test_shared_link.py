@@ -57,6 +57,8 @@ def native_watches(stack, node, keys):
     watchers = [NativeWatcher(node.endpoint, 0, key) for key in keys]
     for each in watchers:
         stack.enter_context(each.socket)
+        # Those that do not fit into the budget hear nothing until the first have finished.
+        each.socket.settimeout(600)
     wait_until(lambda: int(node.actor("watch-0").facts["streams"]) == len(keys), "they all watch")
 
     def read_one(watcher):

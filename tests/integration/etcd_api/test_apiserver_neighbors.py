@@ -102,7 +102,7 @@ def test_the_watch_stays_close_to_the_store(tmp_path, monkeypatch, bytes_per_sec
             lags.append(lag_of_write(apiserver, f"map-{number}", size))
             # This paces the load, so that it lasts while watchers are dropped and come back.
             time.sleep(0.1)
-        print(f"the longest lag was {max(lags):.2f} s")
+        print(f"the longest lag was {max(lags):.2f} s, at write {lags.index(max(lags))}")
         assert max(lags) < LAG_SECONDS_MAX
         assert node.actors() == before
         assert not group.kills()

@@ -75,6 +75,8 @@ class UnreadResponses:
         self._accounts: dict[int, _Account] = {}
         #: A heap with the time of each account's next check, and its session id.
         self._checks: list[tuple[float, int]] = []
+        #: When a slow client was last seen to read.
+        self._drained_at = float("-inf")
 
     def add(self, session: WatchSession, size: int, now: float) -> None:
         account = self._accounts.get(session.session_id)
@@ -151,6 +153,10 @@ class UnreadResponses:
         delay = min(max(pause / 2, _CHECK_SECONDS_MIN), _CHECK_SECONDS_MAX)
         heappush(self._checks, (now + delay, session.session_id))
         is_obstacle = account.counted_bytes > SHARE_BYTES_MIN and pause > PAUSE_SECONDS_MAX
-        if is_obstacle and self.budget.level() >= RESERVE_LEVEL:
+        if not pause and now - account.held_from > _SLOW_SECONDS:
+            self._drained_at = now
+        # On a congested link, TCP can starve a healthy client for minutes, and the reset could be lost too.
+        is_draining = now - self._drained_at < _STANDSTILL_SECONDS
+        if is_obstacle and not is_draining and self.budget.level() >= RESERVE_LEVEL:
             self._drop(account, PAUSE_SECONDS_MAX)
         return size

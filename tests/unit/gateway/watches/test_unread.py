@@ -139,7 +139,7 @@ def test_nobody_is_dropped_while_the_budget_drains_however_slowly():
     link = ThinLink()
     stage.gateway.attach_sockets(link)
     stage.store([PUT])
-    for _ in range(100):
+    for _ in range(4 * int(PAUSE_SECONDS_MAX) + 20):
         link.carried_bytes += 1
         stage.turn(0.25)
         stage.run()
