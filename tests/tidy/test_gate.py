@@ -52,6 +52,7 @@ def _repository(tmp_path, monkeypatch):
         (0, "10 passed, 0 failed, 1 void, 0 not available", PASSED),
         (2, "needs root\nmake: *** [Makefile:9: compare] Error 2", NOT_RUN),
         (2, "a cell is worse\nmake: *** [Makefile:9: compare] Error 1", FAILED),
+        (2, "== 1 error in 1.00s ==\nmake: *** [Makefile:9: compare] Error 2", FAILED),
     ],
 )
 def test_an_exit_code_alone_passes_nothing(code, log, verdict):

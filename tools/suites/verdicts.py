@@ -7,8 +7,6 @@ import re
 from tests.skips import ALLOWED
 
 PASSED, FAILED, NOT_RUN = "passed", "FAILED", "could not run"
-#: These targets exit with 2 if the machine cannot run them, and say why in their last line.
-_REFUSING = ("compare", "layouts", "test-load")
 #: The totals with which pytest and `make robustness` end.
 _TOTALS = re.compile(
     r"^(?:=+ (.*) in \d+\.\d+s.* =+|(\d+ passed, .* not available))$", re.MULTILINE
@@ -23,10 +21,11 @@ def judge(target: str, code: int, log: str) -> tuple[str, str]:
     totals = "; ".join(map("".join, _TOTALS.findall(log)))
     totals = re.sub(r", \d+ (deselected|warnings?)", "", totals)
     if code:
-        # make always exits with 2, but it prints the code of the target's command.
-        is_refused = target in _REFUSING and re.search(rf" {target}\] Error 2$", log, re.MULTILINE)
-        is_counted = re.search(r"\b[1-9]\d* (failed|error)", totals)
-        return (NOT_RUN, last) if is_refused else (FAILED, totals if is_counted else last)
+        if re.search(r"\b[1-9]\d* (failed|error)", totals):
+            return FAILED, totals
+        # A suite exits with 2 if the machine cannot run it, and says why in its last line. make prints that code.
+        is_refused = re.search(rf" {target}\] Error 2$", log, re.MULTILINE)
+        return NOT_RUN if is_refused else FAILED, last
     skips = _SKIP.findall(log)
     if unexcused := [each for each in skips if not each.endswith(ALLOWED)]:
         return NOT_RUN, f"{unexcused[0]} ({totals})"
