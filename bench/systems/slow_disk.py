@@ -32,6 +32,10 @@ class SlowDisk:
         with self._file.open("r+b") as file:
             file.write(_NUMBER.pack(milliseconds * 1000))
 
+    def delay_ms(self) -> int:
+        """Return the delay that is in force."""
+        return _NUMBER.unpack_from(self._file.read_bytes())[0] // 1000
+
     def calls(self) -> int:
         """Return the number of sync calls made so far."""
         return _NUMBER.unpack_from(self._file.read_bytes(), _NUMBER.size)[0]

@@ -18,7 +18,6 @@ from pathlib import Path
 from typing import Any, Final
 
 from tests.integration.cluster import Cluster, Node, client_of, wait_until
-from tests.ports import free_ports
 from zetcd.client import Client, delete, put, version
 from zetcd.messages.kv import KeyValue
 
@@ -63,16 +62,10 @@ class FixedCluster(Cluster):
     The addresses cannot conflict, because no other test uses them and the tests in this directory run sequentially.
     """
 
+    node_type = FixedNode
+
     def __init__(self, directory: Path, size: int, settings: str = SETTINGS) -> None:
-        super().__init__(directory, size)
-        ports = free_ports(3 * size)
-        self.nodes = [
-            FixedNode(node.name, node.directory, ports[3 * each : 3 * each + 3])
-            for each, node in enumerate(self.nodes)
-        ]
-        members = ",".join(f"{node.name}={node.peer_url}" for node in self.nodes)
-        for node in self.nodes:
-            node.write_config(members, settings)
+        super().__init__(directory, size, settings)
 
 
 # --- writing the test data --------------------------------------------------------------------------

@@ -15,8 +15,7 @@ from pathlib import Path
 from bench.peers.build import BuildUnavailable, build_program
 from tests.differential.known import KNOWN
 from tests.differential.run import run
-from tests.surroundings.description import HELP, surroundings_of
-from tests.surroundings.site import opened_site
+from tests.rig.surroundings import HELP, Site, surroundings_of
 
 
 def main() -> int:
@@ -28,14 +27,14 @@ def main() -> int:
     arguments = parser.parse_args()
     surroundings = surroundings_of(arguments.surroundings, arguments.seed)
     print("surroundings:", surroundings or "loopback")
+    site = surroundings and Site(surroundings, arguments.seed, has_far_clients=True)
+    if site and site.missing():
+        raise SystemExit(site.missing())
     started = time.monotonic()
     try:
         # Build etcd first, because Go modules cannot be downloaded from inside the network namespaces.
         build_program("etcd")
-        with (
-            tempfile.TemporaryDirectory(prefix="zetcd-differential-") as directory,
-            opened_site(surroundings, arguments.seed, has_far_clients=True) as site,
-        ):
+        with tempfile.TemporaryDirectory(prefix="zetcd-differential-") as directory:
             report = run(arguments.seed, arguments.count, Path(directory), site)
     except BuildUnavailable as error:
         print(error, file=sys.stderr)

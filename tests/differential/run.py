@@ -15,7 +15,7 @@ from tests.differential.known import KNOWN, Known, Met
 from tests.differential.peer import Answer, Peer
 from tests.differential.servers import both
 from tests.differential.steps import Call, Dialogue, Step
-from tests.surroundings.site import Site
+from tests.rig.surroundings import Site
 from zetcd.gateway.etcd.proto import rpc_pb2 as pb
 
 #: Stop after this many differences. Once the stores diverge, their revisions never match again, so continuing reveals

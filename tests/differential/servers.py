@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 import contextlib
-from collections.abc import Iterator
+from collections.abc import Callable, Iterator
 from pathlib import Path
 
 import grpc
@@ -15,7 +15,9 @@ from tests.certificates import Authority
 from tests.differential.peer import Peer
 from tests.integration.cluster import Cluster, wait_until
 from tests.ports import free_ports
-from tests.surroundings.site import Site, SiteNode
+from tests.rig.faults import equipment
+from tests.rig.node import Node
+from tests.rig.surroundings import Site
 from zetcd.gateway.etcd.proto import rpc_pb2 as pb
 
 NAME = "node0"
@@ -51,19 +53,15 @@ def started_etcd(
 
 @contextlib.contextmanager
 def _started_zetcd(
-    directory: Path, site: Site | None, authority: Authority | None
+    directory: Path, equip: Callable[[Node], None], authority: Authority | None
 ) -> Iterator[str]:
-    cluster = Cluster(directory, size=0)
-    node = SiteNode(NAME, directory / NAME, free_ports(3))
-    cluster.nodes.append(node)
-    if site is not None:
-        site.place(node)
-    node.write_config(f"{NAME}={node.peer_url}")
+    cluster = Cluster(directory, size=1, equip=equip)
+    (node,) = cluster.nodes
     if authority is not None:
         issued = authority.issue("zetcd", addresses=(node.host,))
+        node.client_scheme = "https"
         files = f'cert-file = "{issued.certificate}"\nkey-file = "{issued.key}"\n'
-        secure = node.config_path.read_text().replace("http://", "https://")
-        node.config_path.write_text(f"{secure}[client-transport-security]\n{files}")
+        node.write_config(cluster.initial_cluster, f"[client-transport-security]\n{files}")
     with cluster:
         target = f"{node.host}:{node.client_port}"
         _wait_serving(target, authority)
@@ -93,10 +91,10 @@ def _serves(peer: Peer) -> bool:
 def both(directory: Path, site: Site | None = None) -> Iterator[tuple[Peer, Peer]]:
     """Start an empty zetcd and an empty etcd, and yield a client for each."""
     authority = Authority(directory / "certificates") if site and site.surroundings.tls else None
-    machine = site.network.machine() if site else None
     with (
-        started_etcd(directory / "etcd", machine, authority) as target,
-        _started_zetcd(directory / "zetcd", site, authority) as own,
+        equipment([site] if site else []) as equip,
+        started_etcd(directory / "etcd", site and site.network.machine(), authority) as target,
+        _started_zetcd(directory / "zetcd", equip, authority) as own,
     ):
         peers = (_peer("zetcd", own, authority), _peer("etcd", target, authority))
         try:

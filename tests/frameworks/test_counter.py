@@ -10,7 +10,8 @@ import pytest
 
 from tests.frameworks.counter import TTL
 from tests.integration.python_client.programs import ROOT, running
-from tests.robustness.arena import Arena, ArenaSetting
+from tests.rig.faults import launched
+from tests.rig.proxy import Proxies
 from tests.waiting import PATIENCE_SECONDS, wait_until
 from zetcd.client import Client, LeaseSession, Lock
 
@@ -28,23 +29,27 @@ SALES_PER_PHASE = 20
 
 
 @pytest.fixture(scope="module")
-def arena(tmp_path_factory):
-    setting = ArenaSetting(is_proxied=True, has_many_checkpoints=False)
-    with Arena(tmp_path_factory.mktemp("arena"), setting, seed=1) as arena:
-        yield arena
+def proxies():
+    return Proxies(seed=1)
+
+
+@pytest.fixture(scope="module")
+def cluster(proxies, tmp_path_factory):
+    with launched(tmp_path_factory.mktemp("cluster"), [proxies]) as cluster:
+        yield cluster
 
 
 @pytest.fixture(params=["tcp", "http"])
-def endpoints(request, arena):
+def endpoints(request, cluster):
     return ",".join(
         node.endpoint if request.param == "tcp" else f"http://{node.host}:{node.client_port}"
-        for node in arena.nodes
+        for node in cluster.nodes
     )
 
 
 @pytest.fixture
-def observer(arena):
-    with Client(arena.endpoints, timeout=PATIENCE_SECONDS) as client:
+def observer(cluster):
+    with Client(cluster.endpoints, timeout=PATIENCE_SECONDS) as client:
         client.delete_prefix("")
         client.put("settings/answer", "sold")
         yield client
@@ -90,26 +95,24 @@ def wait_for_sales(outcomes, when):
 
 
 @contextlib.contextmanager
-def cut_off(arena, node):
-    """Separate a member from the other members, but not from its clients."""
-    for link in arena.network.around(node.name):
-        link.is_cut = True
+def cut_off(proxies, node):
+    proxies.isolate(node.name)
     try:
         yield
     finally:
-        arena.network.heal()
+        proxies.mend()
 
 
-def cut_off_each_member(arena, outcomes):
+def cut_off_each_member(cluster, proxies, outcomes):
     wait_for_sales(outcomes, "at the start")
-    for node in arena.nodes:
-        with cut_off(arena, node):
+    for node in cluster.nodes:
+        with cut_off(proxies, node):
             wait_for_sales(outcomes, f"without {node.name}")
         wait_for_sales(outcomes, f"after {node.name} is back")
 
 
 @pytest.mark.parametrize("server", SERVERS)
-def test_the_counter_is_exact(arena, endpoints, observer, server, tmp_path):
+def test_the_counter_is_exact(cluster, proxies, endpoints, observer, server, tmp_path):
     count, ledger = tmp_path / "count", tmp_path / "ledger"
     count.write_text("0")
     variables = {"ENDPOINTS": endpoints, "COUNTER": str(tmp_path), "PYTHONPATH": str(ROOT)}
@@ -117,7 +120,7 @@ def test_the_counter_is_exact(arena, endpoints, observer, server, tmp_path):
         command = SERVERS[server].format(listener.fileno()).split()
         with running("-m", *command, pass_fds=[listener.fileno()], **variables):
             with browsing(listener.getsockname()) as outcomes:
-                cut_off_each_member(arena, outcomes)
+                cut_off_each_member(cluster, proxies, outcomes)
             wait_until(lambda: not observer.get_prefix("lock/").kvs, "no lock is left")
             # An abandoned request may still be running, but a lost increment would never be made up for.
             wait_until(
@@ -136,11 +139,11 @@ def test_greenlets_survive_a_fork_and_a_close(endpoints, name):
 
 
 @pytest.mark.usefixtures("observer")
-def test_an_idle_waiter_leaves_a_member_that_is_cut_off(arena, endpoints):
+def test_an_idle_waiter_leaves_a_member_that_is_cut_off(cluster, proxies, endpoints):
     with (
         ThreadPoolExecutor(1) as pool,
         Client(endpoints) as client,
-        Client(arena.nodes[1].endpoint, timeout=PATIENCE_SECONDS) as other,
+        Client(cluster.nodes[1].endpoint, timeout=PATIENCE_SECONDS) as other,
         LeaseSession(client, TTL) as waiter,
         LeaseSession(other, TTL) as holder,
         Lock(holder, "lock") as lock,
@@ -148,6 +151,6 @@ def test_an_idle_waiter_leaves_a_member_that_is_cut_off(arena, endpoints):
         acquired = pool.submit(Lock(waiter, "lock").acquire)
         watches = client._session.watches.active
         wait_until(lambda: any(each.is_created for each in list(watches)), "the waiter watches")
-        with cut_off(arena, arena.nodes[0]):
+        with cut_off(proxies, cluster.nodes[0]):
             lock.release()
             assert acquired.exception(PATIENCE_SECONDS) is None

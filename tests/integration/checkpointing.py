@@ -7,6 +7,7 @@ from pathlib import Path
 
 from tests.integration.cluster import Node, wait_until
 from tests.integration.stores import store_home
+from tests.rig.damage import flip_bit
 from zetcd.client import Client
 from zetcd.core.checkpoint.checkpoint_format import CheckpointName
 from zetcd.messages.kv import KeyValue
@@ -136,6 +137,4 @@ def open_wal(node: Node) -> LogStorage:
 
 def damage_checkpoint(node: Node, name: CheckpointName) -> None:
     path = Path(node.config.snapshot_dir()) / str(name)
-    damaged = bytearray(path.read_bytes())
-    damaged[len(damaged) // 2] ^= 1
-    path.write_bytes(damaged)
+    flip_bit(path, path.stat().st_size // 2)

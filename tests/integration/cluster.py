@@ -16,15 +16,7 @@ __all__ = ["PATIENCE_SECONDS", "Cluster", "Node", "has_ended", "wait_until"]
 
 def hashes_at(cluster: Cluster, revision: int) -> list[int | None]:
     """Return each running member's history hash at ``revision``, or None for a member that is still behind."""
-
-    def hash_of(node: Node) -> int | None:
-        try:
-            with Client(node.endpoint, timeout=5.0) as client:
-                return client.hash_kv(revision).hash
-        except ZetcdError:
-            return None
-
-    return [hash_of(node) for node in cluster.running]
+    return list(cluster.hashes(revision).values())
 
 
 def assert_same_history(cluster: Cluster) -> None:

@@ -2,29 +2,17 @@
 
 from __future__ import annotations
 
-import threading
-from collections.abc import Callable, Iterable
+from collections.abc import Iterable
 from dataclasses import dataclass
-from enum import Enum
-from types import TracebackType
-from typing import Self
 
-from tests.integration.cluster import wait_until
+from tests.rig.background import Background
+from tests.robustness.history import Outcome
 from zetcd.client import Client
 from zetcd.errors import RetryClass, ZetcdError
 from zetcd.messages.kv import Event, KeyValue
 
 #: Timeout for each of a writer's puts, in seconds. It is long enough to outlast an election.
 _PUT_SECONDS_MAX = 10.0
-
-
-class Outcome(Enum):
-    """The outcome of a put, as seen by the client."""
-
-    ACKNOWLEDGED = "acknowledged"
-    #: The put was not applied.
-    REFUSED = "refused"
-    UNKNOWN = "unknown"
 
 
 @dataclass(frozen=True, slots=True)
@@ -39,39 +27,7 @@ class PutRecord:
     error: str = ""
 
 
-class _Background:
-    """A background thread with its own client. An exception in the thread fails the test."""
-
-    def __init__(self, run: Callable[[], None], name: str) -> None:
-        self._run = run
-        self._failure: BaseException | None = None
-        self._ending = threading.Event()
-        self._thread = threading.Thread(target=self._guarded, name=name, daemon=True)
-
-    def _guarded(self) -> None:
-        try:
-            self._run()
-        except BaseException as failure:  # noqa: BLE001 - raised again where the test waits
-            self._failure = failure
-
-    def start(self) -> None:
-        self._thread.start()
-
-    @property
-    def is_ending(self) -> bool:
-        return self._ending.is_set()
-
-    def assert_well(self) -> None:
-        if self._failure is not None:
-            raise self._failure
-
-    def join(self) -> None:
-        self._ending.set()
-        self._thread.join(60)
-        assert not self._thread.is_alive()
-
-
-class Writer:
+class Writer(Background):
     """Sequentially writes new keys named ``<prefix><number>``, from `__enter__` until `stop` is called."""
 
     def __init__(
@@ -80,35 +36,16 @@ class Writer:
         prefix: bytes = b"load/",
         put_seconds_max: float = _PUT_SECONDS_MAX,
     ) -> None:
+        super().__init__()
         self._endpoints = list(endpoints)
         self._put_seconds_max = put_seconds_max
         self.prefix = prefix
         self.records: list[PutRecord] = []
-        self._background = _Background(self._write, "writer")
 
-    def __enter__(self) -> Self:
-        self._background.start()
-        return self
-
-    def __exit__(
-        self,
-        kind: type[BaseException] | None,
-        error: BaseException | None,
-        trace: TracebackType | None,
-    ) -> None:
-        self._background.join()
-        if error is None:
-            self._background.assert_well()
-
-    def stop(self) -> None:
-        """Stop writing, and wait until the outcome of the current put has been recorded."""
-        self._background.join()
-        self._background.assert_well()
-
-    def _write(self) -> None:
+    def work(self, _thread: int) -> None:
         with Client(self._endpoints, timeout=self._put_seconds_max) as client:
             number = 0
-            while not self._background.is_ending:
+            while self.continues():
                 key, value = self.prefix + b"%08d" % number, b"value of %d" % number
                 self.records.append(_put(client, key, value))
                 if number % 16 == 0:
@@ -132,17 +69,12 @@ class Writer:
 
     @property
     def acknowledged(self) -> list[PutRecord]:
-        return [each for each in self.records if each.outcome is Outcome.ACKNOWLEDGED]
+        return [each for each in self.records if each.outcome is Outcome.OK]
 
     def wait_progress(self, count: int = 20, what: str = "writes go on") -> None:
         """Wait until ``count`` more puts have been acknowledged."""
         goal = len(self.acknowledged) + count
-
-        def is_reached() -> bool:
-            self._background.assert_well()
-            return len(self.acknowledged) >= goal
-
-        wait_until(is_reached, what)
+        self.wait(lambda: len(self.acknowledged) >= goal, what)
 
     def assert_kept(self, client: Client) -> None:
         """Assert that the store matches the recorded outcomes and contains no unexpected keys."""
@@ -151,7 +83,7 @@ class Writer:
         assert revisions == sorted(set(revisions)), "acknowledged out of order"
         for record in self.records:
             kv = kept.pop(record.key, None)
-            if record.outcome is Outcome.ACKNOWLEDGED:
+            if record.outcome is Outcome.OK:
                 assert kv is not None, f"lost: {record}"
                 assert kv.mod_revision == record.revision, (kv, record)
             elif record.outcome is Outcome.REFUSED:
@@ -168,43 +100,29 @@ def _put(client: Client, key: bytes, value: bytes) -> PutRecord:
         is_unknown = error.retry is RetryClass.AMBIGUOUS
         outcome = Outcome.UNKNOWN if is_unknown else Outcome.REFUSED
         return PutRecord(key, value, outcome, error=f"{type(error).__name__}: {error}")
-    return PutRecord(key, value, Outcome.ACKNOWLEDGED, revision)
+    return PutRecord(key, value, Outcome.OK, revision)
 
 
-class Watcher:
+class Watcher(Background):
     """Records every event under a prefix, from the start revision up to the last requested revision."""
 
     def __init__(
         self, endpoints: Iterable[str], prefix: bytes = b"load/", start_revision: int = 1
     ) -> None:
+        super().__init__()
         self._endpoints = list(endpoints)
         self._prefix = prefix
         self._start_revision = start_revision
         self.events: list[Event] = []
         #: The endpoint in use.
         self.endpoint = ""
-        self._background = _Background(self._watch, "watcher")
 
-    def __enter__(self) -> Self:
-        self._background.start()
-        return self
-
-    def __exit__(
-        self,
-        kind: type[BaseException] | None,
-        error: BaseException | None,
-        trace: TracebackType | None,
-    ) -> None:
-        self._background.join()
-        if error is None:
-            self._background.assert_well()
-
-    def _watch(self) -> None:
+    def work(self, _thread: int) -> None:
         with (
             Client(self._endpoints, timeout=30.0) as client,
             client.watch_prefix(self._prefix, start_revision=self._start_revision) as watch,
         ):
-            while not self._background.is_ending:
+            while self.continues():
                 response = watch.next(timeout=0.1)
                 self.endpoint = client.endpoint
                 if response is not None:
@@ -216,12 +134,7 @@ class Watcher:
 
     def wait_revision(self, revision: int) -> None:
         """Wait until the event for ``revision`` has arrived."""
-
-        def is_here() -> bool:
-            self._background.assert_well()
-            return self.last_revision >= revision
-
-        wait_until(is_here, f"the watch delivers revision {revision}")
+        self.wait(lambda: self.last_revision >= revision, f"the watch delivers revision {revision}")
 
     def assert_saw(self, kvs: Iterable[KeyValue]) -> None:
         """Assert that the watcher saw exactly one put for each item in ``kvs``, in revision order."""

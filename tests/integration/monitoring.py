@@ -9,7 +9,7 @@ from tests.integration.cluster import PATIENCE_SECONDS, Node, wait_until
 
 
 def web(node):
-    return f"http://127.0.0.1:{node.client_port}"
+    return f"http://{node.host}:{node.client_port}"
 
 
 def get(node, path):
@@ -29,5 +29,5 @@ def eventually(run, holds):
 
 
 def metrics(node: Node) -> str:
-    with urllib.request.urlopen(f"http://127.0.0.1:{node.client_port}/metrics") as answer:
+    with urllib.request.urlopen(f"{web(node)}/metrics") as answer:
         return str(answer.read(), "utf-8")

@@ -28,6 +28,7 @@ from tests.integration.checkpointing import (
 from tests.integration.cluster import Cluster, Node, assert_refuses_reads, wait_until
 from tests.integration.stores import store_home
 from tests.logs import json_lines
+from tests.rig.damage import flip_bit, overwrite
 from zetcd.client import Client
 from zetcd.errors import ExitCode
 from zetcd.health import Status
@@ -83,16 +84,6 @@ def log_id(node: Node) -> int:
 
 def segments(node: Node) -> list[Path]:
     return sorted(Path(node.config.wal_dir).glob("*.wal"))
-
-
-def overwrite(path: Path, offset: int, content: bytes) -> None:
-    with path.open("r+b") as file:
-        file.seek(offset)
-        file.write(content)
-
-
-def flip_bit(path: Path, offset: int) -> None:
-    overwrite(path, offset, bytes([path.read_bytes()[offset] ^ 1]))
 
 
 def zero_last_batch(node: Node) -> None:

@@ -2,20 +2,18 @@
 
 from __future__ import annotations
 
-from concurrent.futures import ThreadPoolExecutor
 from functools import partial
 
 import click
 
-from bench.systems.network import in_own_process
-from tests.lifecycle.run import STEP_COUNT, passes
+from tests.lifecycle.run import STEP_COUNT, run_seed
 from tests.lifecycle.steps import STEPS
-from tests.surroundings.description import HELP, surroundings_of
+from tests.rig.conditions import Link
+from tests.rig.seeds import Suite, seeded
+from tests.rig.surroundings import HELP, conditions_of
 
 
-@click.command()
-@click.option("--seed", default=1, help="The first seed.")
-@click.option("--count", default=1, type=click.IntRange(1), help="How many seeds.")
+@seeded
 @click.option(
     "--steps", default=STEP_COUNT, type=click.IntRange(0), help="Steps of each lifecycle."
 )
@@ -29,17 +27,13 @@ def main(
 
     Each lifecycle starts with the steps that are given as arguments.
     """
-    if surroundings_of(surroundings) is None and jobs > 1:
-        raise click.UsageError("--jobs needs --surroundings: on loopback, ports could collide")
-    seeds = range(seed, seed + count)
-    run = partial(passes, steps=steps, first=first, surroundings=surroundings)
-    with ThreadPoolExecutor(jobs) as pool:
-        results = pool.map(partial(in_own_process, run), seeds) if surroundings else map(run, seeds)
-        failed = [each for each, has_passed in zip(seeds, results, strict=True) if not has_passed]
-    click.echo(f"{count - len(failed)} of {count} seeds passed")
-    if failed:
-        replay = f"SEED={failed[0]}" + (f" SURROUNDINGS={surroundings}" if surroundings else "")
-        raise SystemExit(f"failed: {failed}; replay one with: make lifecycle {replay}")
+    if jobs > 1 and not any(isinstance(each, Link) for each in conditions_of(surroundings)):
+        raise click.UsageError(
+            "--jobs needs --surroundings with a network: on loopback, ports could collide"
+        )
+    run = partial(run_seed, count=steps, first=first, surroundings=surroundings)
+    variables = f"SURROUNDINGS={surroundings}" if surroundings else ""
+    Suite("lifecycle", run, variables=variables).main(seed, count, jobs if surroundings else 0)
 
 
 if __name__ == "__main__":

@@ -5,12 +5,12 @@ from __future__ import annotations
 import contextlib
 import hashlib
 import itertools
-import threading
 import time
 from collections.abc import Iterator
 from typing import Final
 
 from tests.lifecycle.world import World
+from tests.rig.background import Background
 from zetcd.errors import ZetcdError
 
 PREFIX: Final = b"app/"
@@ -60,28 +60,14 @@ class Record:
         return [f"{key!r} is of another history" for key in found if key not in written]
 
 
-class Writers:
+class Writers(Background):
     """Threads that write through the members."""
 
     def __init__(self, world: World) -> None:
+        super().__init__(_CLIENTS)
         self.record = Record()
         self._world = world
         self._numbers = itertools.count()
-        self._threads: list[threading.Thread] = []
-        self._stop = threading.Event()
-
-    def start(self) -> None:
-        self._stop.clear()
-        self._threads = [
-            threading.Thread(target=self._write, args=(each,)) for each in range(_CLIENTS)
-        ]
-        for thread in self._threads:
-            thread.start()
-
-    def stop(self) -> None:
-        self._stop.set()
-        for thread in self._threads:
-            thread.join()
 
     @contextlib.contextmanager
     def stopped(self) -> Iterator[None]:
@@ -103,7 +89,7 @@ class Writers:
         self.record.unknown.discard(key)
         return revision
 
-    def _write(self, first: int) -> None:
+    def work(self, first: int) -> None:
         """Write to each member in turn, moving to the next one after an error or a fixed number of writes."""
         for turn in itertools.count(first):
             members = list(self._world.members)
@@ -113,6 +99,6 @@ class Writers:
                 self._world.client([member], "app", self._world.short_timeout) as client,
             ):
                 for _ in range(30):
-                    if self._stop.wait(_PAUSE_SECONDS):
+                    if not self.continues(_PAUSE_SECONDS):
                         return
                     self.put(client)

@@ -3,29 +3,26 @@
 from __future__ import annotations
 
 import contextlib
-import shutil
-import tempfile
-import time
-import traceback
 from collections.abc import Callable, Sequence
 from pathlib import Path
 from random import Random
 from typing import Final
 
-import click
+import pytest
 
 from tests.lifecycle import checks
 from tests.lifecycle.record import PREFIX, Writers
 from tests.lifecycle.steps import STEPS
 from tests.lifecycle.troubles import TROUBLES, cut_one_way, draw_trouble
 from tests.lifecycle.world import PASSWORDS, World
-from tests.surroundings.description import surroundings_of
-from tests.surroundings.site import Site, opened_site
+from tests.rig.bystanders import bystanders_missing
+from tests.rig.faults import Fault, equipment, first_missing
+from tests.rig.seeds import Say
+from tests.rig.surroundings import conditions_of, described
 from zetcd.client import Client
 from zetcd.errors import UserEmpty
 from zetcd.messages.auth import PermissionType
 from zetcd.messages.limits import Limit, LimitSetRequest, LimitSetResponse
-from zetcd.runtime.lmdb.memory_directory import remove_orphans
 
 STEP_COUNT: Final = 5
 #: These steps are only possible after certain other steps, so they are preferred whenever they are available.
@@ -40,18 +37,23 @@ def run_lifecycle(
     first: Sequence[str] = (),
     *,
     trouble: str = "",
-    site: Site | None = None,
+    surroundings: str = "",
 ) -> None:
     """Run a lifecycle of ``count`` steps, starting with those in ``first``. Raise if a guarantee is violated.
 
     If ``trouble`` is not given, a fault is chosen at random.
     """
-    world = World(directory, Random(seed), site)
-    writers = Writers(world)
-    with contextlib.closing(world), contextlib.ExitStack() as stack:
-        _found(world)
-        writers.start()
-        stack.callback(writers.stop)
+    conditions = conditions_of(surroundings, seed)
+    if reason := first_missing(conditions) or bystanders_missing():
+        pytest.skip(reason)
+    tell(described(conditions))
+    with equipment(conditions) as equip, contextlib.ExitStack() as stack:
+        world = stack.enter_context(
+            contextlib.closing(World(directory, Random(seed), conditions, equip))
+        )
+        writers, site = Writers(world), world.site
+        _found(world, conditions)
+        stack.enter_context(writers)
         done: list[str] = []
         count = max(count, len(first))
         # Use a separate random generator, so that a seed produces the same steps regardless of the fault.
@@ -84,26 +86,8 @@ def run_lifecycle(
         tell(f"{len(writers.record.acknowledged)} writes")
 
 
-def passes(seed: int, steps: int, first: Sequence[str], surroundings: str) -> bool:
-    """Run a lifecycle in its own directory and print its progress. If it fails, keep the files."""
-    directory = Path(tempfile.mkdtemp(prefix=f"zetcd-lifecycle-{seed}-"))
-    began = time.monotonic()
-
-    def tell(text: str) -> None:
-        click.echo(f"seed {seed}, {time.monotonic() - began:3.0f} s: {text}")
-
-    try:
-        with opened_site(surroundings_of(surroundings, seed), seed) as site:
-            tell(str(site.surroundings) if site else "on loopback")
-            run_lifecycle(seed, directory, tell, steps, first, site=site)
-    except Exception:  # noqa: BLE001 - a lifecycle that breaks has failed, and the next one follows
-        tell(f"FAILED; its files are in {directory}\n{traceback.format_exc()}")
-        return False
-    finally:
-        remove_orphans(abandoned=directory)
-    tell("passed")
-    shutil.rmtree(directory)
-    return True
+def run_seed(seeds: Sequence[int], directory: Path, say: Say, **options) -> None:
+    run_lifecycle(seeds[0], directory, say, **options)
 
 
 def _draw(world: World, done: list[str]) -> str:
@@ -120,10 +104,12 @@ def _check(world: World, writers: Writers) -> None:
     world.start_bystanders()
 
 
-def _found(world: World) -> None:
+def _found(world: World, conditions: Sequence[Fault]) -> None:
     for member in world.members:
         world.configure(member, world.members, "new")
     world.start(*world.members)
+    for condition in conditions:
+        condition.prepare(world)
 
     def is_set_up() -> bool:
         # Limits are only available over the native protocol. The last setup request enables authentication, so a login

@@ -6,13 +6,13 @@ from collections.abc import Callable
 from pathlib import Path
 from typing import Final, NamedTuple
 
-from tests.compatibility import released
-from tests.compatibility.record import DOWNGRADE_TARGET, RELEASES
-from tests.integration.cluster import Node
+from tests.compatibility.record import DOWNGRADE_TARGET
 from tests.lifecycle.checks import check_archive, check_members, check_verdict
 from tests.lifecycle.record import Writers
 from tests.lifecycle.world import Member, World, initial_cluster
 from tests.peer_security import replace_certificate
+from tests.rig.events import absent
+from tests.rig.systems import TREE, release, release_missing
 from zetcd.client import Client
 from zetcd.errors import ExitCode
 from zetcd.offline.lone_member import BUMP_REVISION
@@ -33,7 +33,7 @@ def replace(world: World, writers: Writers) -> None:
 
 
 def grow(world: World, _writers: Writers) -> None:
-    member = world.new_machine()
+    member = world.new_node()
 
     def add(client: Client) -> int:
         return (
@@ -145,10 +145,9 @@ def roll_back(world: World, writers: Writers) -> None:
     """Enable a downgrade, and then restart some or all members on the previous release."""
     prepare = (world.members, "downgrade", "enable", DOWNGRADE_TARGET, "--wait", "5s")
     world.wait(lambda: "are ready" in world.zetcdctl(*prepare), "the downgrade is ready")
-    environment = released.environment_of(DOWNGRADE_TARGET)
     for member in world.rng.sample(world.members, world.rng.randint(1, len(world.members))):
         world.bystanders.leave(member.name)
-        member.environment = environment
+        member.system = release(DOWNGRADE_TARGET)
         world.restart(member)
         writers.wait_writes(1)
 
@@ -156,7 +155,7 @@ def roll_back(world: World, writers: Writers) -> None:
 def upgrade(world: World, writers: Writers) -> None:
     for member in world.members:
         if member.is_rolled_back:
-            member.environment = {}
+            member.system = TREE
             world.restart(member)
             writers.wait_writes(1)
     world.wait(lambda: "downgrade" not in world.zetcdctl(world.members, "status"), "it has ended")
@@ -188,9 +187,8 @@ def return_former(world: World, writers: Writers) -> None:
 
 def pause(world: World, writers: Writers) -> None:
     member = _leader(world) if world.rng.random() < 0.5 else world.rng.choice(world.members)
-    member.set_paused(is_paused=True)
-    check_verdict(world, writers)
-    member.set_paused(is_paused=False)
+    with absent(member, "frozen"):
+        check_verdict(world, writers)
 
 
 def kill(world: World, writers: Writers) -> None:
@@ -222,7 +220,7 @@ def _grow_to_three(world: World, writers: Writers) -> None:
         grow(world, writers)
 
 
-def _id_of(client: Client, member: Node) -> int:
+def _id_of(client: Client, member: Member) -> int:
     listed = client.member_list().members
     return next((each.id for each in listed if member.peer_url in each.peer_urls), 0)
 
@@ -233,13 +231,9 @@ def _revision(world: World, member: Member | None = None) -> int:
 
 def _leader(world: World) -> Member:
     def leaders() -> list[Member]:
-        return [
-            each for each in world.up if dict(each.actor("raft-0").facts).get("role") == "leader"
-        ]
+        return [each for each in world.up if each.actor("raft-0").facts.get("role") == "leader"]
 
-    found: list[Member] = []
-    world.wait(lambda: found.extend(leaders()) or bool(found), "a member leads")
-    return found[0]
+    return world.wait(leaders, "a member leads")[0]
 
 
 def _has_spoken(former: Member) -> bool:
@@ -269,8 +263,7 @@ STEPS: Final = {
     "force": Step(force, _is_upgraded),
     "rotate_keys": Step(rotate_keys),
     "roll_back": Step(
-        roll_back,
-        lambda world: _is_upgraded(world) and released.is_in_history(RELEASES[DOWNGRADE_TARGET]),
+        roll_back, lambda world: _is_upgraded(world) and not release_missing(DOWNGRADE_TARGET)
     ),
     "upgrade": Step(upgrade, lambda world: world.is_mixed),
     "lose_disk": Step(lose_disk, _is_upgraded),

@@ -11,15 +11,12 @@ import pytest
 
 from tests.lifecycle.record import Record, value_of
 from tests.lifecycle.run import run_lifecycle
-from tests.rig.bystanders import bystanders_missing
 
 
 @pytest.mark.integration
 @pytest.mark.timeout(900)
 @pytest.mark.parametrize(("number", "trouble"), [(6, "break_audit_log"), (7, "use_up_connections")])
 def test_a_lifecycle_keeps_every_promise(number: int, trouble: str, tmp_path: Path) -> None:
-    if reason := bystanders_missing():
-        pytest.skip(reason)
     run_lifecycle(number, tmp_path, print, trouble=trouble)
 
 

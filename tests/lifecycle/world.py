@@ -3,33 +3,35 @@
 from __future__ import annotations
 
 import base64
-import contextlib
 import json
 import os
-import shutil
 import signal
 import subprocess
 import sys
 import time
 from collections.abc import Callable, Sequence
+from functools import partial
 from ipaddress import ip_network
 from pathlib import Path
 from random import Random
 from typing import Final, TypeVar
 
-import psutil
-
+from bench.systems.member import MemberProcess
 from tests.certificates import Authority, Issued
 from tests.logs import whole_lines
 from tests.peer_security import member_certificate, peer_security
-from tests.ports import free_ports
 from tests.rig.bystanders import Bystanders, Spec
-from tests.surroundings.site import Site, SiteNode
+from tests.rig.cluster import Cluster
+from tests.rig.conditions import Link
+from tests.rig.events import take_away
+from tests.rig.faults import Fault
+from tests.rig.node import Node
+from tests.rig.surroundings import Site
+from tests.rig.systems import TREE
 from zetcd.client import Client, ClientOptions
 from zetcd.client.web import TlsOptions
 from zetcd.core.archive.object_names import exact_name_of
 from zetcd.errors import ZetcdError
-from zetcd.runtime.files.runtime_directory import remove_runtime_dir
 
 PASSWORDS: Final = {"root": "password of root", "app": "password of app"}
 #: This timeout is only reached if a lifecycle is stuck.
@@ -56,46 +58,42 @@ log-bytes-min = 0
 Result = TypeVar("Result")
 
 
-class Member(SiteNode):
+class Member(Node):
     """One machine, with the version of zetcd that is installed on it."""
 
-    def __init__(self, name: str, directory: Path, site: Site | None) -> None:
-        super().__init__(name, directory / name, free_ports(3))
-        if site is not None:
-            site.place(self)
-        self.client_scheme = self.peer_scheme = "https"
-        self.is_paused = False
-        #: The code of the finding that explains why clients cannot write through this member, or an empty string if
-        #: they can.
-        self.trouble = ""
+    #: The code of the finding that explains why clients cannot write through this member, or "" if they can.
+    trouble = ""
 
     @property
     def is_up(self) -> bool:
-        return self.is_running and not self.is_paused
+        return self.is_running and not self.is_frozen
 
     @property
     def is_rolled_back(self) -> bool:
-        return bool(self.environment)
-
-    def set_paused(self, *, is_paused: bool) -> None:
-        for process in self.processes():
-            with contextlib.suppress(psutil.NoSuchProcess):
-                process.send_signal(signal.SIGSTOP if is_paused else signal.SIGCONT)
-        self.is_paused = is_paused
-
-    def wipe(self) -> None:
-        shutil.rmtree(self.data_dir, ignore_errors=True)
+        return self.system is not TREE
 
 
-class World:
-    """Owns all of the running processes and tracks the cluster's actual state."""
+class World(Cluster):
+    """Owns all of the running processes and tracks the cluster's actual state. Its `nodes` include former members."""
 
-    def __init__(self, directory: Path, rng: Random, site: Site | None = None) -> None:
-        self.site = site
+    node_type = Member
+
+    def __init__(
+        self,
+        directory: Path,
+        rng: Random,
+        conditions: Sequence[Fault],
+        equip: Callable[[Node], None],
+    ) -> None:
+        super().__init__(directory, size=0, peer_scheme="https", equip=equip)
+        link = next((each for each in conditions if isinstance(each, Link)), None)
+        self.site = link if isinstance(link, Site) else None
         #: The timeout for clients that should fail fast. It allows ten round trips for a login and a write.
-        self.short_timeout = 2 + (10 * site.surroundings.rtt / 1000 if site else 0)
+        self.short_timeout = 2 + (10 * link.peers.round_trip_ms / 1000 if link else 0)
         self.directory = directory
         self.rng = rng
+        #: A restore reuses the founders' URLs, so the restored cluster gets the same id.
+        self.founders = tuple(self.new_node() for _ in range(3))
         self.authority = Authority(directory / "certificates")
         self.certificate = self.issue("member")
         spec = Spec(
@@ -108,13 +106,10 @@ class World:
         self.archive, self.archive_key = directory / "archive", directory / "archive.key"
         self.archive.mkdir()
         self._recipient = self.run("zetcd", "backup", "key", self.archive_key).strip()
-        self._archiver: subprocess.Popen[bytes] | None = None
+        self._archiver: MemberProcess | None = None
         self.archiving: Member | None = None
-        self._machines: list[Member] = []
-        #: A restore reuses the founders' URLs, so the restored cluster gets the same id.
-        self.founders = tuple(self.new_machine() for _ in range(3))
         #: The voters.
-        self.members = list(self.founders)
+        self.members: list[Member] = list(self.founders)
         #: Stopped machines whose data must never be used again, because they were removed or belong to an earlier
         #: history.
         self.former: list[Member] = []
@@ -123,45 +118,31 @@ class World:
         """Kill all processes."""
         self.bystanders.close()
         if self._archiver is not None:
-            self._archiver.kill()
-            self._archiver.wait()
-        for machine in self._machines:
-            if machine.is_running:
-                machine.kill()
-            with contextlib.suppress(ZetcdError, OSError):
-                remove_runtime_dir(Path(machine.config.runtime_dir))
+            self._archiver.end(signal.SIGKILL)
+        self._end()
 
     # --- machines ---------------------------------------------------------------------------------
 
-    def new_machine(self) -> Member:
-        self._machines.append(Member(f"node{len(self._machines)}", self.directory, self.site))
-        return self._machines[-1]
-
     def issue(self, name: str) -> Issued:
         """Issue a certificate that is valid for all members, including any that are added later."""
-        if self.site is None:
+        if self.founders[0].machine is None:
             return member_certificate(self.authority, name)
-        subnet = ip_network(f"{self.site.network.home.address}/26", strict=False)
+        subnet = ip_network(f"{self.founders[0].host}/26", strict=False)
         return self.authority.issue(name, addresses=tuple(map(str, subnet.hosts())))
 
     def configure(self, member: Member, cluster: Sequence[Member], state: str) -> None:
         """Write a member's configuration, using only settings that every release with disk encryption supports."""
-        member.directory.mkdir(exist_ok=True)
-        member.config_path.write_text(f"""
-name = "{member.name}"
-data-dir = "{member.data_dir}"
-listen-peer-urls = ["{member.peer_url}"]
-listen-native-client-urls = ["{member.endpoint}"]
-listen-client-urls = ["{member.client_url}"]
-initial-cluster = "{initial_cluster(cluster)}"
+        member.client_scheme = "https"
+        extra = f"""
 initial-cluster-state = "{state}"
 encryption-key-file = "{self.disk_keys}"
-{member.clear_clients_setting}{self.site.settings if self.site else ""}{_SETTINGS}
+{_SETTINGS}
 [client-transport-security]
 cert-file = "{self.certificate.certificate}"
 key-file = "{self.certificate.key}"
 {peer_security(self.authority, self.certificate)}
-""")
+"""
+        member.write_config(initial_cluster(cluster), extra)
 
     def add_disk_key(self) -> None:
         key = base64.b64encode(self.rng.randbytes(32)).decode()
@@ -172,10 +153,10 @@ key-file = "{self.certificate.key}"
         for member in members:
             member.start()
         for member in members:
-            self.wait(lambda member=member: _is_ready(member), f"{member.name} is ready")
+            self.wait(partial(_is_ready, member), f"{member.name} is ready")
 
     def restart(self, member: Member) -> None:
-        assert member.stop() == 0, f"{member.name} did not stop cleanly"
+        take_away(member, "stopped")
         self.start(member)
 
     @property
@@ -198,8 +179,8 @@ key-file = "{self.certificate.key}"
             command = [sys.executable, "-m", "zetcd", "backup", "run", self.archiving.config_path]
             command += ["--to", self.archive, "--every", "1", "--recipient", self._recipient]
             environment = {**os.environ, **self.archiving.machine_environment}
-            with (self.directory / "archiver.log").open("ab") as log:
-                self._archiver = subprocess.Popen(command, env=environment, stdout=log, stderr=log)
+            log = self.directory / "archiver.log"
+            self._archiver = MemberProcess(command, log, environment=environment)
 
     def archive_flags(self) -> tuple[str | Path, ...]:
         """Return the flags that make a command read the archive's most recent history.
@@ -216,8 +197,7 @@ key-file = "{self.certificate.key}"
 
     def stop_archiver(self) -> None:
         if self._archiver is not None:
-            self._archiver.terminate()
-            self._archiver.wait(PATIENCE_SECONDS)
+            self._archiver.end(signal.SIGTERM, PATIENCE_SECONDS)
         self._archiver = self.archiving = None
 
     # --- clients and commands ---------------------------------------------------------------------
@@ -236,25 +216,22 @@ key-file = "{self.certificate.key}"
 
     def ask(self, call: Callable[[Client], Result], member: Member | None = None) -> Result:
         """Retry ``call`` until it succeeds, and return its result."""
-        answers: list[Result] = []
 
-        def is_answered() -> bool:
+        def answers() -> list[Result]:
             with self.client([member] if member else self.up) as client:
-                answers.append(call(client))
-            return True
+                return [call(client)]
 
-        self.wait(is_answered, f"{member.name if member else 'the cluster'} answers")
-        return answers[0]
+        return self.wait(answers, f"{member.name if member else 'the cluster'} answers")[0]
 
-    def wait(self, condition: Callable[[], bool], what: str) -> None:
-        """Wait until ``condition`` is true, retrying on errors. Fail the lifecycle if a member exits."""
+    def wait(self, condition: Callable[[], Result], what: str) -> Result:
+        """Return the first true result of ``condition``, retrying on errors. Fail the lifecycle if a member exits."""
         deadline, last = time.monotonic() + PATIENCE_SECONDS, ""
         while True:
             for member in self.up:
                 member.assert_running()
             try:
-                if condition():
-                    return
+                if found := condition():
+                    return found
             except (ZetcdError, NotYet) as error:
                 last = f"; last: {error}"
             assert time.monotonic() < deadline, f"not within {PATIENCE_SECONDS} s: {what}{last}"

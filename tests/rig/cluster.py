@@ -14,8 +14,6 @@ from tests.ports import free_ports
 from tests.rig.node import Node
 from tests.rig.systems import TREE, System
 from tests.waiting import wait_until
-from zetcd.client import Client
-from zetcd.errors import ZetcdError
 
 
 class Cluster:
@@ -112,6 +110,19 @@ class Cluster:
         for node in self.running:
             node.kill()
 
+    def start_missing(self) -> None:
+        """Start the nodes that are not running."""
+        for node in self.nodes:
+            if not node.is_running:
+                node.start()
+
+    def hashes(self, revision: int) -> dict[str, int | None]:
+        """Return each running member's history hash at ``revision``, or None if it has none."""
+        return {
+            node.name: node.attempt(lambda client: client.hash_kv(revision).hash, 10.0)
+            for node in self.running
+        }
+
     @property
     def running(self) -> list[Node]:
         return [node for node in self.nodes if node.is_running]
@@ -162,8 +173,7 @@ class Cluster:
             leader = self.leader()
             if leader is target:
                 return True
-            with contextlib.suppress(ZetcdError), Client(leader.endpoint, timeout=3.0) as client:
-                client.move_leader(target.member_id())
+            leader.attempt(lambda client: client.move_leader(target.member_id()), 3.0)
             return False
 
         wait_until(moved, f"{target.name} leads")

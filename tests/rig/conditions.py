@@ -7,6 +7,7 @@ import os
 from collections.abc import Callable
 from concurrent.futures import ThreadPoolExecutor
 from dataclasses import dataclass, field
+from functools import cached_property
 
 from bench.guard import Refused
 from bench.systems.network import PERFECT, Line, Network, network_missing
@@ -55,15 +56,28 @@ class Link(Fault):
 
     peers: Line
     clients: Line = PERFECT
-    network: Network | None = field(default=None, repr=False)
+    #: The seed for packet loss.
+    seed: int = 0
 
     def missing(self) -> str:
         return network_missing()
 
+    @cached_property
+    def network(self) -> Network:
+        network = Network(self.peers, home_line=self.clients, seed=self.seed)
+        return self.resources.enter_context(network)
+
     def equip(self, node: Node) -> None:
-        if self.network is None:
-            self.network = self.resources.enter_context(Network(self.peers, home_line=self.clients))
         node.place(self.network.machine())
+
+
+class PeerTls(Fault):
+    """The members encrypt their links, with certificates of their own making unless they already have some."""
+
+    def equip(self, node: Node) -> None:
+        if node.peer_scheme != "https":
+            node.peer_scheme = "https"
+            node.settings += "[peer-transport-security]\nauto-tls = true\n"
 
 
 @dataclass

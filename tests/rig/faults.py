@@ -5,7 +5,7 @@ from __future__ import annotations
 import contextlib
 import random
 import time
-from collections.abc import Callable
+from collections.abc import Callable, Iterator, Sequence
 from dataclasses import dataclass, field
 from functools import cached_property
 from pathlib import Path
@@ -19,6 +19,10 @@ from zetcd.errors import ZetcdError
 
 #: The time limit for service to recover, in seconds. It is generous so that a busy machine does not cause a failure.
 RECOVERY_SECONDS_MAX = 30.0
+
+
+class Incompatible(Exception):
+    """Raised by `Fault.equip` if an earlier fault has equipped the node in a way that rules this one out."""
 
 
 @dataclass(kw_only=True)
@@ -75,6 +79,10 @@ class Stage:
         """Return the leader or a follower."""
         return self.cluster.leader() if role == "leader" else self.cluster.followers()[0]
 
+    def victims(self, role: str) -> list[Node]:
+        """Return the leader, a follower, or "all" members."""
+        return list(self.cluster.nodes) if role == "all" else [self.victim(role)]
+
 
 class Fault:
     """Something that makes a cluster's life harder. An instance serves one cluster, which calls its methods in order.
@@ -108,3 +116,31 @@ class Fault:
     def clean_up(self) -> None:
         """Release the fault's resources. This is called after the cluster has ended, even if the run failed."""
         self.resources.close()
+
+
+def first_missing(faults: Sequence[Fault]) -> str:
+    """Return the first thing that this machine lacks to run the faults, or "" if it can run them."""
+    return next(filter(None, (each.missing() for each in faults)), "")
+
+
+@contextlib.contextmanager
+def equipment(faults: Sequence[Fault]) -> Iterator[Callable[[Node], None]]:
+    """Yield the ``equip`` argument for a cluster that has these faults, and clean up after them."""
+
+    def equip(node: Node) -> None:
+        for each in faults:
+            each.equip(node)
+
+    with contextlib.ExitStack() as stack:
+        for each in faults:
+            stack.callback(each.clean_up)
+        yield equip
+
+
+@contextlib.contextmanager
+def launched(directory: Path, faults: Sequence[Fault], **options) -> Iterator[Cluster]:
+    """Run a `Cluster` that the faults have equipped and prepared."""
+    with equipment(faults) as equip, Cluster(directory, equip=equip, **options) as cluster:
+        for each in faults:
+            each.prepare(cluster)
+        yield cluster

@@ -4,19 +4,21 @@ from __future__ import annotations
 
 import contextlib
 import os
+import shutil
 import signal
 import subprocess
 import sys
 import time
-from collections.abc import Iterable, Iterator, Mapping, Sequence
+from collections.abc import Callable, Iterable, Iterator, Mapping, Sequence
 from pathlib import Path
+from typing import TypeVar
 
 import psutil
 
 from bench.systems.device import Device
 from bench.systems.member import MemberProcess
 from bench.systems.namespaces import in_cgroups
-from bench.systems.network import Machine
+from bench.systems.network import Machine, Network
 from bench.systems.slow_disk import SlowDisk
 from tests.logs import drain_log_queue, whole_lines
 from tests.rig.cgroups import Cgroup, memory_cgroup
@@ -34,6 +36,8 @@ from zetcd.supervision.status_query import query_status
 _LOG_TAIL_MAX = 8_000
 #: Number of attempts to query a running supervisor's status, since it may respond slowly on a busy machine.
 _STATUS_ATTEMPTS = 4
+
+Result = TypeVar("Result")
 
 
 def has_ended(process: psutil.Process) -> bool:
@@ -69,8 +73,14 @@ class Node:
         self.system = TREE
         #: A command prefix for the next start, such as ``strace``.
         self.prefix: Sequence[str] = ()
-        #: Sections that are added to every configuration that `write_config` writes.
-        self.settings = ""
+        #: Top-level lines and sections that are added to every configuration that `write_config` writes.
+        self.parameters, self.settings = "", ""
+        #: Another address of the node's machine, at which its proxies listen.
+        self.proxy_host = ""
+        #: The port that the configuration gives to snapshots, or 0 if they share the peer port.
+        self.snapshot_port = 0
+        #: If set, the machine of a killed node sends no packets, not even TCP resets, until the node starts again.
+        self.vanishes_from: Network | None = None
         self.directory = directory
         self.client_port, self.peer_port, self.native_port = ports
         self.client_scheme, self.peer_scheme = "http", "tcp"
@@ -86,6 +96,7 @@ class Node:
         self.config_path = directory / "config.toml"
         self.device: Device | None = None
         self.cgroup: Cgroup | None = None
+        self._syncs: SlowDisk | None = None
         self._hardware: list[str] = []
         self._resources = contextlib.ExitStack()
 
@@ -103,14 +114,9 @@ class Node:
         return f"{self.peer_scheme}://{self.host}:{self.peer_port}"
 
     @property
-    def clear_clients_setting(self) -> str:
-        """The configuration line that allows the test's native clients to connect from another machine."""
-        return "allow-clear-native-clients = true\n" if self.machine else ""
-
-    @property
     def advertised_url(self) -> str:
         """The URL at which the other members reach the node."""
-        return self.peer_url
+        return self.peer_url.replace(self.host, self.proxy_host or self.host)
 
     @property
     def config(self) -> Config:
@@ -128,6 +134,9 @@ class Node:
     def write_config(self, initial_cluster: str = "", extra: str = "") -> None:
         """Write the configuration. etcd receives its lines as flags, so ``extra`` may then contain no sections."""
         self.directory.mkdir(parents=True, exist_ok=True)
+        own = self.parameters + ("allow-clear-native-clients = true\n" if self.machine else "")
+        if self.proxy_host:
+            own += f'initial-advertise-peer-urls = ["{self.advertised_url}"]\n'
         self.config_path.write_text(
             f"""
 name = "{self.name}"
@@ -136,7 +145,7 @@ listen-peer-urls = ["{self.peer_url}"]
 listen-native-client-urls = ["{self.endpoint}"]
 listen-client-urls = ["{self.client_url}"]
 initial-cluster = "{initial_cluster}"
-{self.clear_clients_setting}{extra}
+{own}{extra}
 {self.settings}"""
         )
 
@@ -155,10 +164,11 @@ initial-cluster = "{initial_cluster}"
 
     def slow_syncs(self) -> SlowDisk:
         """Return the control of a delay, initially zero, that is added to each of the node's syncs."""
-        self.directory.mkdir(parents=True, exist_ok=True)
-        disk = SlowDisk(self.directory / "sync-delay")
-        self._hardware += disk.command()
-        return disk
+        if self._syncs is None:
+            self.directory.mkdir(parents=True, exist_ok=True)
+            self._syncs = SlowDisk(self.directory / "sync-delay")
+            self._hardware += self._syncs.command()
+        return self._syncs
 
     def limit_memory(self, limit_bytes: int, shared_bytes: int = 0) -> Cgroup:
         """Run the node in a memory cgroup. With ``shared_bytes``, it has its own ``/dev/shm``, as in a container."""
@@ -187,6 +197,8 @@ initial-cluster = "{initial_cluster}"
         self._is_starting, self.is_frozen = not self.system.etcd, False
         command = [*self._hardware, *self.prefix, *self.system.command(self.config_path)]
         variables = {**self.machine_environment, **self.system.environment, **self.environment}
+        if self.vanishes_from:
+            self.vanishes_from.rejoin(self.machine)
         with self.on_machine():
             self.process = MemberProcess(
                 command, self.log_path, environment=os.environ | variables, has_own_session=True
@@ -218,6 +230,8 @@ initial-cluster = "{initial_cluster}"
         """Send SIGKILL to the supervisor and wait until all of the node's processes have exited."""
         assert self.process is not None
         processes = self.processes()
+        if self.vanishes_from:
+            self.vanishes_from.isolate(self.machine)
         if self.is_frozen:
             _signal(processes, signal.SIGKILL)
         self.process.end(signal.SIGKILL)
@@ -239,6 +253,10 @@ initial-cluster = "{initial_cluster}"
     def thaw(self) -> None:
         _signal(self.processes(), signal.SIGCONT)
         self.is_frozen = False
+
+    def wipe(self) -> None:
+        """Replace the disk of a node that is not running with an empty one."""
+        shutil.rmtree(self.data_dir, ignore_errors=True)
 
     def wait_exit(self, processes: Sequence[psutil.Process]) -> int:
         """Wait for the supervisor and all ``processes`` to exit, and return the supervisor's exit code."""
@@ -332,13 +350,16 @@ initial-cluster = "{initial_cluster}"
         code = self.process.poll()
         assert code is None, f"{self.name} ended with {code}:\n{self.log_tail()}"
 
+    def attempt(self, call: Callable[[Client], Result], seconds: float = 2.0) -> Result | None:
+        """Return the result of ``call`` with a new client of this node, or None if a request fails."""
+        with contextlib.suppress(ZetcdError), Client(self.endpoint, timeout=seconds) as client:
+            return call(client)
+        return None
+
     def is_serving(self) -> bool:
         """Return whether the node can serve a linearizable read, and its other gateways have bound their ports."""
         self.assert_running()
-        try:
-            with Client(self.endpoint, timeout=2.0) as client:
-                client.get(b"health")
-        except ZetcdError:
+        if self.attempt(lambda client: client.get(b"health")) is None:
             return False
         self._is_starting = self._is_starting and self._has_starting_gateway()
         return not self._is_starting
@@ -359,12 +380,12 @@ initial-cluster = "{initial_cluster}"
 
     def leadership(self) -> tuple[int, int, int] | None:
         """Return (member id, leader id, term), or None if the node does not respond."""
-        try:
-            with Client(self.endpoint, timeout=2.0) as client:
-                status = client.status()
-                return client.member_id, status.leader, status.raft_term
-        except ZetcdError:
-            return None
+
+        def ask(client: Client) -> tuple[int, int, int]:
+            status = client.status()
+            return client.member_id, status.leader, status.raft_term
+
+        return self.attempt(ask)
 
 
 @contextlib.contextmanager

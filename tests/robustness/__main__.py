@@ -17,11 +17,11 @@ import msgspec
 from rich.console import Console
 from rich.table import Table
 
+from tests.rig.surroundings import HELP, conditions_of, described
+from tests.rig.systems import TREE, System
 from tests.robustness.catalogue import FaultFactory, all_faults
 from tests.robustness.faults.fault import Fault
 from tests.robustness.round import Report, Verdict, run_round
-from tests.surroundings.description import HELP, surroundings_of
-from tests.surroundings.site import Site, opened_site
 
 _STYLES = {
     Verdict.PASSED: "green",
@@ -118,13 +118,13 @@ def main(
         return
     console = Console(stderr=True)
     reports: list[Report] = []
+    system = System("installed", zetcd=(str(programs / "zetcd"),)) if programs else TREE
     # Even if the run is interrupted, stop all nodes and print the results collected so far.
     signal.signal(signal.SIGTERM, signal.default_int_handler)
     with contextlib.suppress(KeyboardInterrupt):
         for number in range(len(chosen) * rounds):
             fault = chosen[number % len(chosen)]()
-            with opened_site(surroundings_of(surroundings, seed + number), seed + number) as site:
-                report = _run(fault, seed + number, console, programs, site, keep=keep)
+            report = _run(fault, seed + number, console, system, surroundings, keep=keep)
             reports.append(report)
             if is_json:
                 click.echo(msgspec.json.encode(report).decode())
@@ -137,20 +137,13 @@ def main(
 
 
 def _run(
-    fault: Fault,
-    seed: int,
-    console: Console,
-    programs: Path | None,
-    site: Site | None,
-    *,
-    keep: bool,
+    fault: Fault, seed: int, console: Console, system: System, surroundings: str, *, keep: bool
 ) -> Report:
     """Run one round in its own directory and print the result."""
+    conditions = conditions_of(surroundings, seed)
     directory = Path(tempfile.mkdtemp(prefix="zetcd-robustness-"))
-    console.print(
-        f"row {fault.row} {fault.name}, seed {seed}", *([str(site.surroundings)] if site else [])
-    )
-    report = run_round(fault, seed, directory, is_varied=True, programs=programs, site=site)
+    console.print(f"row {fault.row} {fault.name}, seed {seed}, {described(conditions)}")
+    report = run_round(fault, seed, directory, is_varied=True, system=system, conditions=conditions)
     style = _STYLES[report.verdict]
     console.print(f"    [{style}]{report.verdict.value}[/{style}] in {report.seconds:.0f} s")
     if report.verdict in (Verdict.VOID, Verdict.NOT_AVAILABLE):

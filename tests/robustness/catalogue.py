@@ -7,11 +7,12 @@ from collections.abc import Callable
 from functools import partial
 from typing import Final
 
+from tests.rig.events import LoseMember, ResetLink
 from tests.robustness.faults.clock import ClockJump
 from tests.robustness.faults.crowds import MassExpiry, WatchFlood
 from tests.robustness.faults.devices import TROUBLES, DeviceTrouble, Incident, PowerLoss
 from tests.robustness.faults.disk import DiskFull, FailingDisk, SlowDisk
-from tests.robustness.faults.fault import Fault
+from tests.robustness.faults.fault import Event, Fault
 from tests.robustness.faults.interrupted_work import (
     CatchUp,
     Defragmentation,
@@ -20,11 +21,10 @@ from tests.robustness.faults.interrupted_work import (
     SnapshotTransfer,
     StoreRepair,
 )
-from tests.robustness.faults.leader_loss import WAYS, MixedLeaders
+from tests.robustness.faults.leader_loss import WAYS, MixedLeaders, MixedResets
 from tests.robustness.faults.log_files import FlippedBits, FlippedStoreBits, LostSectors, TornTail
 from tests.robustness.faults.network import BadNetwork, Flapping, Partition
-from tests.robustness.faults.processes import KillActor, KillMember, StopActor, StopReader
-from tests.robustness.faults.resets import MixedResets
+from tests.robustness.faults.processes import KillActor, KillAll, StopActor, StopReader
 from tests.robustness.faults.shortages import RESOURCES, WORKS, Shortage
 from tests.robustness.faults.snapshots import Blackhole, HurtStream
 from tests.robustness.faults.stores import EmptyDisk, LongReplay, RebuiltStore, ReturningDisk
@@ -36,33 +36,34 @@ ACTORS: Final = ("gateway-0", "watch-0", "apply-0", "wal-0", "raft-0", "snapshot
 ROLES: Final = ("leader", "follower")
 
 
+def _kill_member(role: str) -> Fault:
+    return Event(2, f"kill -9 the {role}", LoseMember("killed", role))
+
+
 def _processes() -> list[FaultFactory]:
-    found: list[FaultFactory] = []
-    found += [lambda a=a, r=r: KillActor(a, r) for a in ACTORS for r in ROLES]  # type: ignore[misc]
-    found += [lambda w=w: KillMember(w) for w in ("leader", "follower", "all")]  # type: ignore[misc]
-    found += [
-        lambda a=a, s=s: StopActor(a, "leader", s)  # type: ignore[misc]
-        for s in (0.3, 1.5, 3.0, 10.0)
-        for a in ACTORS
+    return [
+        *(partial(KillActor, actor, role) for actor in ACTORS for role in ROLES),
+        *(partial(_kill_member, role) for role in ROLES),
+        KillAll,
+        *(partial(StopActor, a, "leader", s) for s in (0.3, 1.5, 3.0, 10.0) for a in ACTORS),
+        *(partial(StopActor, actor, "follower", 1.5) for actor in ACTORS),
+        lambda: Event(3, "SIGSTOP the leader", LoseMember("frozen")),
+        lambda: StopReader("gateway-0"),
     ]
-    found += [lambda a=a: StopActor(a, "follower", 1.5) for a in ACTORS]  # type: ignore[misc]
-    found.append(lambda: StopReader("gateway-0"))
-    return found
 
 
 def _networks() -> list[FaultFactory]:
     shapes = ("leader alone", "leader is not heard", "leader hears nothing", "bridge")
-    found: list[FaultFactory] = [lambda s=s: Partition(s) for s in shapes]  # type: ignore[misc]
-    found.append(Flapping)
-    found.append(lambda: BadNetwork("delay 75 ± 50 ms", delay=0.075, delay_spread=0.05))
-    found += [
-        lambda d=d: BadNetwork(f"{d:.0%} of messages lost", drop=d)  # type: ignore[misc]
-        for d in (0.05, 0.3, 0.5)
+    return [
+        *(partial(Partition, shape) for shape in shapes),
+        Flapping,
+        lambda: BadNetwork("delay 75 ± 50 ms", delay=0.075, delay_spread=0.05),
+        *(partial(BadNetwork, f"{d:.0%} of messages lost", drop=d) for d in (0.05, 0.3, 0.5)),
+        lambda: BadNetwork("connections closed", close=0.01),
+        lambda: BadNetwork("1 Mbit/s", bytes_per_second=125_000),
+        lambda: BadNetwork("messages doubled and overtaken", duplicate=0.2, reorder=0.2),
+        lambda: Event(7, "network: a link is reset", ResetLink()),
     ]
-    found.append(lambda: BadNetwork("connections closed", close=0.01))
-    found.append(lambda: BadNetwork("1 Mbit/s", bytes_per_second=125_000))
-    found.append(lambda: BadNetwork("messages doubled and overtaken", duplicate=0.2, reorder=0.2))
-    return found
 
 
 def _clocks() -> list[FaultFactory]:
@@ -170,8 +171,8 @@ def all_faults() -> list[FaultFactory]:
 #: A short selection with one fault from each row. Row 21 is omitted because its rounds are slow.
 SHORT: Final[tuple[FaultFactory, ...]] = (
     lambda: KillActor("apply-0", "leader"),
-    lambda: KillMember("leader"),
-    lambda: KillMember("all"),
+    lambda: _kill_member("leader"),
+    KillAll,
     lambda: StopActor("raft-0", "leader", 3.0),
     lambda: StopReader("gateway-0"),
     lambda: Partition("leader alone"),

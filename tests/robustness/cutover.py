@@ -11,36 +11,32 @@ from __future__ import annotations
 
 import asyncio
 import random
-import shutil
 import signal
 import subprocess
-import tempfile
 import time
-import traceback
-from contextlib import redirect_stderr, redirect_stdout
+from contextlib import closing, redirect_stderr, redirect_stdout
 from dataclasses import replace
+from functools import partial
 from io import StringIO
-from pathlib import Path
-
-import click
 
 from tests.integration.cluster import PATIENCE_SECONDS, wait_until
 from tests.integration.standby.scene import Etcd, Standby
+from tests.rig.seeds import Suite, seeded
 from tests.robustness import calls
 from tests.robustness.callers import GrpcCaller, methods_of, record
 from tests.robustness.changes import Timeline, changes_of
-from tests.robustness.checkers.durability import origins_of
-from tests.robustness.checkers.lease_guarantees import check_leases
-from tests.robustness.checkers.linearizability import check_linearizability
-from tests.robustness.checkers.ownership import check_ownership
-from tests.robustness.checkers.watch_guarantees import check_is_complete, check_watch
-from tests.robustness.history import PREFIX, Operation, Outcome, WatchHistory, WatchRecord
+from tests.robustness.checkers.whole_history import (
+    assert_no_violation,
+    check_history,
+    watch_to_the_end,
+)
+from tests.robustness.history import PREFIX, Operation, Outcome
 from tests.robustness.load import OPERATION_SECONDS_MAX, Load
-from zetcd.backup.mark import current_position
 from zetcd.client.grpc.transport import tls_context
 from zetcd.gateway.etcd.proto import rpc_pb2 as pb
 from zetcd.messages.kv import PutRequest
 from zetcd.messages.lease import LeaseGrantRequest, LeaseKeepAliveRequest, LeaseRevokeRequest
+from zetcd.messages.standby import Outcome as Answered
 from zetcd.messages.standby import Phase, SwitchRequest
 from zetcd.runtime.standby_socket import MemberSocket
 from zetcd.standby.source import SourceClient
@@ -131,16 +127,45 @@ class SecureLoad(LockingLoad):
         return [GrpcCaller(member.client_port, tls) for member in self._etcd.members]
 
 
+def record_of(config):
+    """Fetch a cluster's role from one of its members, using a linearizable read."""
+    with closing(MemberSocket(config)) as member:
+
+        def answer():
+            response = member.request(SwitchRequest(), PATIENCE_SECONDS)
+            return response if response.outcome is Answered.DONE else None
+
+        return wait_until(answer, "the cluster has a quorum", 2 * PATIENCE_SECONDS).record
+
+
+def cut_over(start, wait_writes, log, step=0, strike=None):
+    """Repeat the cutover command that ``start`` returns until it succeeds, and append its output to ``log``.
+
+    If a ``step`` is given, repeat it only until it reports that step, and call ``strike(command)`` at that moment.
+    """
+    for _ in range(_TRIES):
+        said = ""
+        with start() as command:
+            for line in command.stdout:
+                said += line
+                if line.startswith(f"{step}/7"):
+                    strike(command)
+        with log.open("a") as file:
+            file.write(said)
+        assert "Traceback" not in said, said
+        assert "differ" not in said, said
+        if f"{step}/7" in said if step else command.returncode == 0:
+            return
+        wait_writes()
+    raise AssertionError(f"no command came to step {step or 7}: {said}")
+
+
 class Round:
     """A single migration. `run` fails if any guarantee is violated."""
 
     def __init__(self, seed, directory, say=lambda _: None):
-        self._seed, self._rng, self._directory, self._say = (
-            seed,
-            random.Random(seed),
-            directory,
-            say,
-        )
+        self._seed, self._rng = seed, random.Random(seed)
+        self._directory, self._say = directory, say
 
     def run(self, faults=None):
         """Run the migration.
@@ -170,11 +195,7 @@ class Round:
                 self._standby.close()
 
     def _record(self):
-        member = MemberSocket(self._standby.nodes[0].config)
-        try:
-            return member.request(SwitchRequest(), PATIENCE_SECONDS).record
-        finally:
-            member.close()
+        return record_of(self._standby.nodes[0].config)
 
     def _wait_writes(self):
         for name in self._load.members:
@@ -213,38 +234,20 @@ class Round:
     def _hurt(self, fault, step):
         """Inject a fault shortly after the cutover command reports ``step``, then restart any killed processes."""
         rng, standby = self._rng, self._standby
-        where, victim, delay = (
-            rng.randrange(3),
-            rng.randrange(3),
-            rng.choice((0, 0.002, 0.01, 0.03)),
-        )
-        for _ in range(_TRIES):
-            with self._command(where) as command:
-                said = ""
-                for line in command.stdout:
-                    said += line
-                    if line.startswith(f"{step}/7"):
-                        time.sleep(delay)
-                        self._strike(fault, command, victim)
-                        said += command.stdout.read()
-                        break
-            assert "Traceback" not in said, said
-            assert "differ" not in said, said
-            if f"{step}/7" in said:
-                break
-            self._wait_writes()
-        else:
-            raise AssertionError(f"no command came to step {step}: {said}")
+        where, victim = rng.randrange(3), rng.randrange(3)
+        strike = partial(self._strike, fault, victim, rng.choice((0, 0.002, 0.01, 0.03)))
+        log = self._directory / "cutovers.log"
+        cut_over(partial(self._command, where), self._wait_writes, log, step, strike)
         self._say(f"{fault} after step {step}")
-        for number, node in enumerate(standby.nodes):
-            if not node.is_running:
-                node.start()
+        standby.start_missing()
+        for number in range(3):
             if standby.replicators[number].process is None:
                 standby.start_replicator(number)
             if self._etcd.members[number].process is None:
                 self._etcd.members[number].start()
 
-    def _strike(self, fault, command, victim):
+    def _strike(self, fault, victim, delay, command):
+        time.sleep(delay)
         standby = self._standby
         if fault == "late command":
             command.send_signal(signal.SIGSTOP)
@@ -276,61 +279,19 @@ class Round:
             old = source.call("KV/Range", pb.RangeRequest(key=b"k"), pb.RangeResponse, 20).header
         assert old.revision == decided.revision, "etcd has changed after the decision"
         with self._standby.client() as client:
-            timeline = Timeline(history.operations, changes_at(client))
-        origins = origins_of(timeline)
-        last = max(each.revision for each in history.operations if each.is_mutation)
-        violations = [
-            *check_linearizability(timeline),
-            *origins.violations,
-            *check_ownership(timeline, origins),
-            *check_leases(timeline, origins, history.first_seen()),
-        ]
-        for watch in history.watches:
-            violations += [*check_watch(watch, timeline.changes), *check_is_complete(watch, last)]
-        if has_late_alarm:
-            violations = [each for each in violations if not each.endswith(_REFUSED_BY_THE_ALARM)]
-        assert not violations, "\n".join(each[:1000] for each in violations[:8])
-        assert last > decided.revision
+            timeline = Timeline(history.operations, changes_of(watch_to_the_end(client)))
+        excused = _REFUSED_BY_THE_ALARM if has_late_alarm else ""
+        assert_no_violation(check_history(history, timeline), excused)
+        assert decided.revision < max(e.revision for e in history.operations if e.is_mutation)
         locks = self._load.locks_taken()
         assert locks, "no lock was taken"
         self._say(f"{history.count(Outcome.OK)} answers, {locks} locks")
 
 
-def changes_at(client, first=1):
-    """Read the history of the workload's keys from a primary or standby, starting at revision ``first``."""
-    everything = WatchHistory("watch of everything", PREFIX, first)
-    last, _ = current_position(client)
-    with client.watch_prefix(b"", start_revision=first) as watch:
-        while everything.revision < last:
-            response = watch.next(timeout=PATIENCE_SECONDS)
-            events = tuple(each for each in response.events if each.kv.key.startswith(PREFIX))
-            everything.records.append(WatchRecord(0.0, response.header.revision, events))
-    return changes_of(everything)
-
-
-@click.command()
-@click.option("--seed", default=1, help="The first seed.")
-@click.option("--count", default=1, type=click.IntRange(1), help="How many seeds.")
+@seeded
 def main(seed, count):
-    """Run test rounds, keeping the files of failed rounds."""
-    failed = [each for each in range(seed, seed + count) if not _passes(each)]
-    click.echo(f"{count - len(failed)} of {count} seeds passed")
-    if failed:
-        raise SystemExit(f"failed: {failed}; replay one with: make cutovers SEED={failed[0]}")
-
-
-def _passes(seed):
-    directory = Path(tempfile.mkdtemp(prefix=f"zetcd-cutover-{seed}-"))
-    began = time.monotonic()
-    click.echo(f"seed {seed}:", nl=False)
-    try:
-        Round(seed, directory, lambda text: click.echo(f" {text};", nl=False)).run()
-    except Exception:  # noqa: BLE001 - a round that breaks has failed, and the next one follows
-        click.echo(f" FAILED; its files are in {directory}\n{traceback.format_exc()}")
-        return False
-    click.echo(f" passed in {time.monotonic() - began:.0f} s")
-    shutil.rmtree(directory)
-    return True
+    """Migrate from etcd under load, keeping the files of failed rounds."""
+    Suite("cutovers", lambda seeds, *rest: Round(seeds[0], *rest).run()).main(seed, count)
 
 
 if __name__ == "__main__":

@@ -9,35 +9,35 @@ must serve all clients without any of them being restarted. Finally, the checker
 from __future__ import annotations
 
 import random
-import tempfile
 import time
-import traceback
 from contextlib import ExitStack, closing
+from functools import partial
 from pathlib import Path
 
 import click
+import pytest
 
 from bench.guard import Directory
 from bench.systems.apiserver import Apiserver
 from bench.systems.regions import PATIENCE_SECONDS, regions_missing, two_regions
 from tests.integration.cluster import wait_until
-from tests.robustness.cutover import changes_at
+from tests.rig.seeds import Suite, seeded
+from tests.robustness.changes import changes_of
+from tests.robustness.checkers.whole_history import (
+    watch_to_the_end,
+)
+from tests.robustness.cutover import cut_over, record_of
 from tests.robustness.failover_clients import (
     BalancedLoad,
     ConfigMaps,
     Disaster,
     LockHolder,
-    violations_of,
+    check_survivors,
 )
 from tests.robustness.history import Outcome
-from zetcd.messages.standby import Outcome as Answered
-from zetcd.messages.standby import SwitchRequest
-from zetcd.runtime.standby_socket import MemberSocket
 
 #: Failovers run in groups, each of which is a random permutation of this list.
 _KINDS = ("exchange", "cut", "cut", "disaster", "disaster in a cutover")
-#: A busy machine may miss the 1.6 s cutover deadline several times.
-_TRIES = 20
 _APISERVER_PORT = 6443
 
 
@@ -57,9 +57,7 @@ class Failovers:
             "--etcd-compaction-interval=0", until="/api/v1/namespaces/default"
         )
         with closing(self._load), running, ExitStack() as self._stack:
-            self._maps = ConfigMaps(apiserver)
-            self._maps.start()
-            self._stack.callback(self._maps.end)
+            self._maps = self._stack.enter_context(ConfigMaps(apiserver))
             self._start_holder()
             self._load.start()
             self._wait_served()
@@ -75,14 +73,14 @@ class Failovers:
         if kind == "cut":
             seconds = rng.uniform(0.3, 4.0)
             self._say(f"exchange, with the line cut for {seconds:.1f} s after step {step}")
-            self._cut_over_until(step, lambda: self._cut_for(seconds, rng))
+            self._cut_over(step, lambda: self._cut_for(seconds, rng))
             self._wait_writes()
         elif kind == "exchange":
             self._say("exchange")
         if kind.startswith("disaster"):
             self._disaster(rng, 0 if kind == "disaster" else step)
         else:
-            self._exchange()
+            self._cut_over()
         self._primary, self._standby = self._standby, self._primary
         self._wait_served()
         with self._primary.client() as client:
@@ -120,39 +118,10 @@ class Failovers:
         time.sleep(seconds)
         self._network.heal()
 
-    # --- role swaps ---------------------------------------------------------------------------------
-
     def _cut_over(self, step=0, strike=None):
-        """Run the cutover command once, and return its exit code and output.
-
-        ``strike`` is called when the command reports ``step``.
-        """
-        said = ""
-        with self._standby.run("cutover", number=self._number) as command:
-            for line in command.stdout:
-                said += line
-                if line.startswith(f"{step}/7"):
-                    strike()
-        with (self._balancer.directory.path / "cutovers.log").open("a") as log:
-            log.write(said)
-        assert "Traceback" not in said, said
-        assert "differ" not in said, said
-        return command.returncode, said
-
-    def _cut_over_until(self, step, strike):
-        for _ in range(_TRIES):
-            if f"{step}/7" in (said := self._cut_over(step, strike)[1]):
-                return
-            self._wait_writes()
-        raise AssertionError(f"no command came to step {step}: {said}")
-
-    def _exchange(self):
-        for _ in range(_TRIES):
-            code, said = self._cut_over()
-            if code == 0:
-                return
-            self._wait_writes()
-        raise AssertionError(f"no cutover has succeeded: {said}")
+        start = partial(self._standby.run, "cutover", number=self._number)
+        log = self._balancer.directory.path / "cutovers.log"
+        cut_over(start, self._wait_writes, log, step, lambda _command: strike())
 
     # --- disasters ----------------------------------------------------------------------------------
 
@@ -168,12 +137,12 @@ class Failovers:
                 old.kill()
 
         if step:
-            self._cut_over_until(step, strike)
+            self._cut_over(step, strike)
         else:
             self._network.cut(old.machine, new.machine)
             time.sleep(rng.uniform(0, 2))
             strike()
-        if not _record_of(new).is_standby:
+        if not record_of(new.configs[0]).is_standby:
             # The cutover had already been decided, so no data is lost. The replicators must complete the cutover.
             self._wait_writes()
             self._network.heal()
@@ -194,7 +163,7 @@ class Failovers:
         with new.run("promote", "--lose-writes", number=self._number) as command:
             said = command.stdout.read()
         assert command.returncode == 0, said
-        disaster.revision = _record_of(new).revision
+        disaster.revision = record_of(new.configs[0]).revision
         self._disasters.append(disaster)
         self._balancer.wait_turned(new)
         self._start_holder()
@@ -221,7 +190,7 @@ class Failovers:
                 f"{region.name} reports the replacement",
             )
         disaster.ended = time.monotonic()
-        _wait(lambda: _record_of(old).is_standby, f"{old.name} is demoted")
+        _wait(lambda: record_of(old.configs[0]).is_standby, f"{old.name} is demoted")
         self._balancer.wait_turned(new)
         new.start()
         disaster.changes = self._changes(old, self._disasters[:-1])
@@ -241,12 +210,11 @@ class Failovers:
 
     def _changes(self, region, earlier):
         with region.client() as client:
-            return changes_at(client, earlier[-1].raised + 1 if earlier else 1)
+            return changes_of(watch_to_the_end(client, earlier[-1].raised + 1 if earlier else 1))
 
     def _check(self):
         history, changes = self._load.history, self._changes(self._primary, self._disasters)
-        violations = list(violations_of(history, self._disasters, changes))
-        assert not violations, "\n".join(each[:1000] for each in violations[:8])
+        check_survivors(history, self._disasters, changes)
         assert self._load.locks_taken(), "no lock was taken"
         self._say(
             f"checked {history.count(Outcome.OK)} answers, {self._load.locks_taken()} locks "
@@ -255,54 +223,23 @@ class Failovers:
 
 
 def _wait(condition, what):
-    def paced():
-        time.sleep(0.1)
-        return condition()
-
-    wait_until(paced, what, PATIENCE_SECONDS)
+    wait_until(condition, what, PATIENCE_SECONDS, pause=lambda: time.sleep(0.1))
 
 
-def _record_of(region):
-    """Fetch the region's role using a linearizable read."""
-    with closing(MemberSocket(region.configs[0])) as member:
-        _wait(
-            lambda: member.request(SwitchRequest(), PATIENCE_SECONDS).outcome is Answered.DONE,
-            f"{region.name} has a quorum",
-        )
-        return member.request(SwitchRequest(), PATIENCE_SECONDS).record
-
-
-@click.command()
-@click.option("--seed", default=1, help="The first seed.")
-@click.option("--count", default=1, type=click.IntRange(1), help="How many seeds.")
+@seeded
 @click.option("--failovers", default=10, type=click.IntRange(1), help="Failovers of each seed.")
 @click.option("--members", default=3, type=click.IntRange(1, 5), help="Members in each region.")
 @click.option("--apiserver", required=True, type=click.Path(exists=True, path_type=Path))
-def main(seed, count, **options):
-    """Test each seed, keeping the files of failed runs."""
-    if reason := regions_missing():
-        raise SystemExit(reason)
-    failed = [each for each in range(seed, seed + count) if not _passes(each, **options)]
-    click.echo(
-        f"{count - len(failed)} of {count} seeds passed, with {options['failovers']} failovers each"
-    )
-    if failed:
-        raise SystemExit(f"failed: {failed}; replay one with: make failovers SEED={failed[0]}")
+def main(seed, count, failovers, members, apiserver):
+    """Fail over between two regions, keeping the files of failed seeds."""
 
+    def run(seeds, directory, say):
+        if reason := regions_missing():
+            pytest.skip(reason)
+        with two_regions(Directory("run", directory), members) as regions:
+            Failovers(seeds[0], regions, say).run(failovers, apiserver)
 
-def _passes(seed, failovers, members, apiserver):
-    directory = Directory(f"zetcd-failover-{seed}", Path(tempfile.gettempdir()))
-    began = time.monotonic()
-    click.echo(f"seed {seed}:")
-    try:
-        with two_regions(directory, members) as regions:
-            Failovers(seed, regions, lambda text: click.echo(f"  {text}")).run(failovers, apiserver)
-    except Exception:  # noqa: BLE001 - a seed that breaks has failed, and the next one follows
-        click.echo(f"  FAILED; its files are in {directory.path}\n{traceback.format_exc()}")
-        return False
-    click.echo(f"  passed in {time.monotonic() - began:.0f} s")
-    directory.remove()
-    return True
+    Suite("failovers", run, variables=f"MEMBERS={members}").main(seed, count)
 
 
 if __name__ == "__main__":

@@ -6,7 +6,6 @@ import asyncio
 import itertools
 import json
 import math
-import threading
 import time
 from dataclasses import dataclass, field, replace
 
@@ -15,14 +14,14 @@ from bench.systems.apiserver import Refusal
 from bench.systems.member import Member, MemberPlan
 from bench.systems.regions import BALANCER_PORT, PATIENCE_SECONDS
 from tests.integration.cluster import wait_until
+from tests.rig.background import Background
 from tests.robustness import calls
 from tests.robustness.callers import GrpcCaller
 from tests.robustness.changes import Changes, Timeline
-from tests.robustness.checkers.durability import origins_of
-from tests.robustness.checkers.lease_guarantees import check_leases
-from tests.robustness.checkers.linearizability import check_linearizability
-from tests.robustness.checkers.ownership import check_ownership
-from tests.robustness.checkers.watch_guarantees import check_is_complete, check_watch
+from tests.robustness.checkers.whole_history import (
+    assert_no_violation,
+    check_history,
+)
 from tests.robustness.cutover import LockingLoad
 from tests.robustness.history import PREFIX, Outcome, WatchRecord
 from zetcd.client.watch_stream import WatchCompacted
@@ -102,7 +101,7 @@ class BalancedLoad(LockingLoad):
                     )
 
 
-def violations_of(history, disasters, last_changes):
+def check_survivors(history, disasters, last_changes):
     """Run the checkers on the surviving history.
 
     ``last_changes`` contains the changes made since the last disaster.
@@ -121,21 +120,15 @@ def violations_of(history, disasters, last_changes):
         # A request that a standby rejected has no effect, except that a lock request may already have joined the queue.
         if not isinstance(each.error, IsStandby) or isinstance(each.request, calls.Claim)
     ]
-    timeline = Timeline(operations, changes)
-    origins = origins_of(timeline)
-    yield from check_linearizability(timeline)
-    yield from origins.violations
-    yield from check_ownership(timeline, origins)
     # Leases do not survive a disaster, so each period between disasters is checked separately.
     starts, ends = [0, *(e.ended for e in disasters)], [*(e.began for e in disasters), math.inf]
-    for start, end in zip(starts, ends, strict=True):
-        between = [each for each in operations if start < each.invoked and each.returned < end]
-        seen = {revision: at for revision, at in history.first_seen().items() if at < end}
-        yield from check_leases(Timeline(between, changes), origins, seen)
-    for watch in history.watches:
+    periods = list(zip(starts, ends, strict=True))
+
+    def changes_for(watch):
         earlier = (each.changes for each in disasters if watch.start_revision < each.raised)
-        yield from check_watch(watch, next(earlier, last_changes))
-        yield from check_is_complete(watch, max(e.revision for e in operations if e.is_mutation))
+        return next(earlier, last_changes)
+
+    assert_no_violation(check_history(history, Timeline(operations, changes), periods, changes_for))
 
 
 class LockHolder(Member):
@@ -168,20 +161,20 @@ class LockHolder(Member):
         wait_until(is_renewed, "the holder renews its lease", PATIENCE_SECONDS)
 
 
-class ConfigMaps(threading.Thread):
+class ConfigMaps(Background):
     """Creates ConfigMaps through a real kube-apiserver."""
 
     def __init__(self, apiserver):
-        super().__init__(daemon=True)
-        self._apiserver, self._ending = apiserver, threading.Event()
+        super().__init__()
+        self._apiserver = apiserver
         #: The revision of each acknowledged ConfigMap, by name.
         self.created = {}
         self.failures = 0
 
-    def run(self):
+    def work(self, _thread):
         with self._apiserver.connect() as connection:
             for number in itertools.count():
-                if self._ending.wait(0.2):
+                if not self.continues(0.2):
                     return
                 body = json.dumps({"metadata": {"name": f"map-{number}"}}).encode()
                 try:
@@ -189,10 +182,6 @@ class ConfigMaps(threading.Thread):
                     self.created |= _revisions([json.loads(answer)])
                 except Refusal:
                     self.failures += 1
-
-    def end(self):
-        self._ending.set()
-        self.join(PATIENCE_SECONDS)
 
     def wait_consistent(self, disasters):
         """Wait until the apiserver accepts writes and has cached all surviving ConfigMaps and no lost ones."""

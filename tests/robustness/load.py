@@ -8,17 +8,17 @@ counters.
 from __future__ import annotations
 
 import asyncio
-import itertools
 import random
 import time
 from collections.abc import Sequence
 from dataclasses import dataclass, field
 from typing import Final
 
+from tests.rig.judge import longest_pause
+from tests.rig.loop_thread import LoopThread
 from tests.robustness.callers import record
 from tests.robustness.checkers.hygiene import SECRET
 from tests.robustness.history import PREFIX, History, Operation, WatchHistory, WatchRecord
-from tests.robustness.loop_thread import LoopThread
 from tests.robustness.varied_clients import VariedClients
 from zetcd.client import AsyncClient, ClientOptions, get, mod_revision, put
 from zetcd.client.async_client import AsyncWatch
@@ -160,9 +160,7 @@ class Load:
 
     def longest_gap(self, since: float, until: float) -> float:
         """Return the longest time without any acknowledged write."""
-        times = [each for each in list(self.counters.write_times) if since <= each <= until]
-        moments = [since, *sorted(times), until]
-        return max(after - before for before, after in itertools.pairwise(moments))
+        return longest_pause(list(self.counters.write_times), since, until)
 
     def writes_per_second(self, seconds: float) -> float:
         """Return the rate of acknowledged writes over the last ``seconds``."""

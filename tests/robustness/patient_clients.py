@@ -12,11 +12,13 @@ import time
 from collections.abc import Collection, Coroutine, Iterator
 from typing import Final
 
+from tests.rig.judge import longest_pause
+from tests.rig.loop_thread import LoopThread
+from tests.rig.node import Node
 from tests.robustness.callers import Caller, GrpcCaller, NativeCaller, methods_of, record
 from tests.robustness.calls import Claim
 from tests.robustness.checkers.counters import check_counters
 from tests.robustness.history import Operation
-from tests.robustness.loop_thread import LoopThread
 from zetcd.client.requests import prefix_end
 from zetcd.messages.base import Message
 from zetcd.messages.kv import PutRequest, RangeRequest
@@ -41,11 +43,11 @@ class PatientClients:
         self._is_ending = False
         self._ended_at = float("inf")
 
-    def attend(self, member: str, port: int, endpoint: str = "") -> None:
-        """Count and read at a member over gRPC, and also over the native protocol if ``endpoint`` is given."""
-        callers = self._callers[member] = [GrpcCaller(port)]
-        if endpoint:
-            callers.append(self._thread.do(lambda: NativeCaller([endpoint])))
+    def attend(self, node: Node) -> None:
+        """Count and read at a member, over gRPC and over the native protocol."""
+        native = self._thread.do(lambda: NativeCaller([node.endpoint]))
+        member, callers = node.name, [GrpcCaller(node.client_port, host=node.host), native]
+        self._callers[member] = callers
         for caller in callers:
             self._spawn(self._count(member, caller))
             self._spawn(self._repeat(member, caller, RangeRequest(self._prefix), _PAUSE_SECONDS))
@@ -93,9 +95,9 @@ class PatientClients:
 
     def longest_pause(self, members: Collection[str], since: float) -> float:
         """Return the longest time after ``since`` in which none of ``members`` acknowledged a put."""
-        times = sorted(each.returned for each in self._puts(members) if each.returned >= since)
-        pairs = itertools.pairwise([since, *times, time.monotonic()])
-        return max(after - before for before, after in pairs)
+        return longest_pause(
+            (each.returned for each in self._puts(members)), since, time.monotonic()
+        )
 
     def failures(self, members: Collection[str], since: float) -> list[Operation]:
         """Return the calls that have failed at ``members`` after ``since``."""

@@ -13,33 +13,39 @@ import contextlib
 import random
 import time
 import traceback
-from collections.abc import Iterable, Iterator
+from collections.abc import Iterable, Iterator, Sequence
 from dataclasses import dataclass, field
 from enum import Enum
 from pathlib import Path
 from typing import Final
 
+import pytest
+
 from tests import crashes
-from tests.rig.bystanders import bystanders_missing
-from tests.robustness.arena import Arena
+from tests.rig import faults
+from tests.rig.bystanders import Bystanders, Spec, bystanders_missing
+from tests.rig.cluster import Cluster
+from tests.rig.faults import Incompatible, first_missing, launched
+from tests.rig.seeds import Say
+from tests.rig.systems import TREE, System
 from tests.robustness.changes import Changes, Timeline, changes_of
 from tests.robustness.checkers.cluster_facts import check_cluster_facts
 from tests.robustness.checkers.damaged_reads import incomplete_reads
-from tests.robustness.checkers.durability import origins_of
-from tests.robustness.checkers.hygiene import Footprint, check_footprints, check_log
-from tests.robustness.checkers.lease_guarantees import check_all_gone, check_leases
+from tests.robustness.checkers.hygiene import Footprint, check_footprints, check_log, footprints_of
+from tests.robustness.checkers.lease_guarantees import check_all_gone
 from tests.robustness.checkers.linearizability import check_linearizability
 from tests.robustness.checkers.monotonic_revisions import check_caught_up, check_monotonic
-from tests.robustness.checkers.ownership import check_ownership
 from tests.robustness.checkers.replay import check_replay
 from tests.robustness.checkers.same_history import check_hashes
 from tests.robustness.checkers.streamed_lists import check_lists
-from tests.robustness.checkers.watch_guarantees import check_is_complete, check_options, check_watch
+from tests.robustness.checkers.whole_history import (
+    check_history,
+    watch_to_the_end,
+)
 from tests.robustness.faults.fault import Fault, Stage
-from tests.robustness.history import PREFIX, History, Outcome, WatchHistory, WatchRecord
+from tests.robustness.history import PREFIX, History, Outcome
 from tests.robustness.load import Load
 from tests.robustness.varied_clients import VariedClients
-from tests.surroundings.site import Site
 from zetcd.client import Client
 from zetcd.common.scalars import LeaseID, Revision
 from zetcd.errors import ZetcdError
@@ -49,8 +55,6 @@ from zetcd.runtime.lmdb.memory_directory import remove_orphans
 #: of responses.
 TRAFFIC_SECONDS: Final = 1.5
 _TRAFFIC_ANSWERS_MIN: Final = 75
-#: The number of writes that each member must acknowledge to count as recovered.
-_WRITES_AFTER: Final = 5
 #: The expected recovery time in seconds. A slower recovery is noted in the report.
 _RECOVERY_SECONDS: Final = 10.0
 #: How long the workload continues after recovery, in seconds.
@@ -65,6 +69,8 @@ _SERVER_TTL_SECONDS: Final = 60
 _FOOTPRINT_SECONDS_MAX: Final = 10.0
 #: The maximum number of violations that a report lists per checker.
 _SHOWN_MAX: Final = 4
+#: The bystanders watch a key that never changes, and one that the steady clients write.
+_BYSTANDERS: Final = Spec(listed=PREFIX.decode(), watched=["quiet", f"{PREFIX.decode()}key/00"])
 
 
 class Verdict(Enum):
@@ -97,6 +103,13 @@ class Report:
     #: The violations found, each prefixed with the name of its checker.
     violations: list[str] = field(default_factory=list)
 
+    def assert_passed(self, say: Say = print) -> None:
+        """Fail unless the round has passed. If this machine cannot run the round, skip the test."""
+        if self.verdict is Verdict.NOT_AVAILABLE:
+            pytest.skip(f"not available: {self.reason}")
+        say("; ".join([f"{self.strikes} strikes, {self.operations} answers", *self.notes]))
+        assert self.verdict is Verdict.PASSED, "\n".join(self.violations or [self.reason])
+
 
 def run_round(
     fault: Fault,
@@ -104,29 +117,29 @@ def run_round(
     directory: Path,
     *,
     is_varied: bool = False,
-    programs: Path | None = None,
-    site: Site | None = None,
+    system: System = TREE,
+    conditions: Sequence[faults.Fault] = (),
 ) -> Report:
-    """Run one round in the empty ``directory``.
+    """Run one round in the empty ``directory``, under the rig's ``conditions``.
 
-    The varied clients are used if ``is_varied`` is true or the fault requires them. To test another build, set
-    ``programs`` to the directory that contains its ``zetcd`` executable.
+    The varied clients are used if ``is_varied`` is true or the fault requires them.
     """
     report = Report(fault.row, fault.name, seed)
-    report.reason = fault.missing() or bystanders_missing()
+    report.reason = first_missing([*conditions, *fault.parts()]) or bystanders_missing()
     if report.reason:
         report.verdict = Verdict.NOT_AVAILABLE
         return report
     began = time.monotonic()
     try:
-        _Round(fault, report, directory).run(
-            programs, site, is_varied=is_varied or fault.needs_varied_clients
+        _Round(fault, conditions, report, directory).run(
+            system, is_varied=is_varied or fault.needs_varied_clients
         )
+    except Incompatible as error:
+        report.verdict, report.reason = Verdict.NOT_AVAILABLE, str(error)
     except Exception:  # noqa: BLE001 - a round that breaks is a failed one, and the next one follows
         report.verdict = Verdict.FAILED
         report.violations.append("round: " + traceback.format_exc())
     finally:
-        fault.clean_up()
         remove_orphans(abandoned=directory)
         report.seconds = time.monotonic() - began
     if crashed := crashes.take_unexpected():
@@ -141,37 +154,45 @@ def run_round(
 class _Round:
     """The steps of one round."""
 
-    def __init__(self, fault: Fault, report: Report, directory: Path) -> None:
-        self._fault = fault
+    def __init__(
+        self, fault: Fault, conditions: Sequence[faults.Fault], report: Report, directory: Path
+    ) -> None:
+        self._fault, self._conditions = fault, conditions
         self._report = report
         self._directory = directory
         self._before: dict[str, dict[str, Footprint]] = {}
 
-    def run(self, programs: Path | None, site: Site | None, *, is_varied: bool) -> None:
-        directory = self._directory
+    def run(self, system: System, *, is_varied: bool) -> None:
+        fault, directory, seed = self._fault, self._directory, self._report.seed
         directory.mkdir(parents=True, exist_ok=True)
-        setting = self._fault.setting(directory)
-        setting.programs, setting.site = programs, site
-        is_local = setting.needs_loopback or setting.is_proxied or setting.has_snapshot_proxies
-        if site is not None and is_local:
-            self._report.verdict = Verdict.NOT_AVAILABLE
-            self._report.reason = "this fault runs only on loopback"
-            return
-        with Arena(directory, setting, self._report.seed) as arena:
-            self._fault.prepare(arena)
-            arena.start_bystanders()
-            load = Load(arena.members, self._report.seed, self._fault.slowdown)
-            stage = Stage(arena, load, random.Random(self._report.seed), directory)
+        fault.proxies.rng.seed(seed)
+        parts = [*self._conditions, *fault.parts()]
+        with (
+            launched(
+                directory, parts, size=fault.size, extra=fault.extra, system=system
+            ) as cluster,
+            contextlib.closing(Bystanders(_BYSTANDERS, directory)) as bystanders,
+        ):
+            load = Load({node.name: node.endpoint for node in cluster.nodes}, seed, fault.slowdown)
+            stage = Stage(
+                cluster=cluster,
+                rng=random.Random(seed),
+                directory=directory,
+                load=load,
+                bystanders=bystanders,
+            )
             try:
+                if not fault.release:
+                    stage.start_bystanders()
                 load.start()
                 if not self._has_traffic(stage):
                     self._report.verdict = Verdict.VOID
                     return
-                self._before = _footprints(arena)
+                self._before = _footprints(cluster)
                 if is_varied:
                     self._vary(stage)
-                if site is not None:
-                    _disturb(stage, site)
+                for condition in self._conditions:
+                    condition.inject(stage)
                 self._hurt(stage)
                 self._look_back(stage)
             finally:
@@ -197,22 +218,22 @@ class _Round:
         return stage.wait(
             lambda: (
                 load.counters.successes >= wanted
-                and all(load.writes_at(name) for name in stage.arena.members)
+                and all(load.writes_at(name) for name in stage.load.members)
             )
         )
 
     def _vary(self, stage: Stage) -> None:
         """Start the varied clients, and let them run against the healthy cluster for a while."""
-        arena = stage.arena
-        ports = {node.name: node.client_port for node in arena.nodes}
-        clients = VariedClients(stage.load.history, arena.members, ports, self._report.seed)
+        cluster = stage.cluster
+        ports = {node.name: node.client_port for node in cluster.nodes}
+        clients = VariedClients(stage.load.history, stage.load.members, ports, self._report.seed)
         clients.spared.update(self._fault.spared)
         stage.load.start_varied(clients)
         stage.hold(TRAFFIC_SECONDS)
 
     def _hurt(self, stage: Stage) -> None:
         """Inject the fault, heal it, and wait until every member is serving again."""
-        term, began = stage.arena.highest_term(), time.monotonic()
+        term, began = stage.cluster.highest_term(), time.monotonic()
         healthy = stage.load.writes_per_second(1.0)
         try:
             self._fault.inject(stage)
@@ -220,18 +241,13 @@ class _Round:
             self._fault.heal(stage)
         mended = time.monotonic()
         stage.load.end_leases()
-        stage.arena.wait_serving()
-        for name in stage.arena.members:
-            goal = stage.load.writes_at(name) + _WRITES_AFTER
-
-            def serves(name: str = name, goal: int = goal) -> bool:
-                return stage.load.writes_at(name) >= goal
-
-            stage.expect(stage.wait(serves), f"no writes at {name} after everything was mended")
+        stage.cluster.wait_serving()
+        for name in stage.load.members:
+            stage.wait_writes_at(name, "after everything was mended")
         now = time.monotonic()
         self._report.recovery_seconds = now - mended
         stage.note(f"gap {stage.load.longest_gap(began, now):.2f} s")
-        stage.note(f"terms +{stage.arena.highest_term() - term}")
+        stage.note(f"terms +{stage.cluster.highest_term() - term}")
         if now - mended > _RECOVERY_SECONDS:
             stage.note(f"recovery took more than {_RECOVERY_SECONDS:g} s")
         stage.hold(_AFTER_SECONDS)
@@ -240,28 +256,28 @@ class _Round:
 
     def _look_back(self, stage: Stage) -> None:
         """Stop the workload and run all checks."""
-        arena, load = stage.arena, stage.load
+        cluster, load = stage.cluster, stage.load
         report, history = self._report, load.history
         load.stop_varied()
-        self._check("hygiene", self._settled_footprints(arena))
+        self._check("hygiene", self._settled_footprints(cluster))
         load.stop()
         self._check("leases", check_all_gone(*_wait_leases_gone(stage)))
         report.operations = history.count(Outcome.OK)
         report.unknown = history.count(Outcome.UNKNOWN)
         # The lists are collected first, so that the history includes their revisions.
-        lists = [each for each in arena.bystanders.lists() if each[1].began >= stage.history_begins]
-        changes, last = _whole_history(arena, history)
+        lists = [each for each in stage.bystanders.lists() if each[1].began >= stage.history_begins]
+        changes, last = _whole_history(cluster, history)
         self._check_history(history, changes, stage)
         timeline = Timeline(history.operations, changes)
         self._check("lists", check_lists(lists, timeline, stage.damaged_stores))
-        self._check("hash", check_hashes(arena.hashes(last), last))
-        for node in arena.nodes:
+        self._check("hash", check_hashes(dict.fromkeys(load.members) | cluster.hashes(last), last))
+        for node in cluster.nodes:
             if node.is_running:
                 code = node.stop()
                 stage.expect(code == 0, f"{node.name} ended with {code} on SIGTERM")
-        arena.bystanders.close()
-        self._check("bystanders", arena.bystanders.surprises(timeline.maybe_compacted))
-        for node in arena.nodes:
+        stage.bystanders.close()
+        self._check("bystanders", stage.bystanders.surprises(timeline.maybe_compacted))
+        for node in cluster.nodes:
             scratch = self._directory / "scratch"
             scratch.mkdir(exist_ok=True)
             self._check("replay", check_replay(node.config, scratch))
@@ -280,22 +296,12 @@ class _Round:
         if incomplete := incomplete_reads(timeline, stage.damaged_stores):
             stage.note(f"{len(incomplete)} reads of a damaged index had missing or older keys")
             timeline = Timeline([each for each in operations if each not in incomplete], changes)
-        origins = origins_of(timeline)
-        members = [node.config.member_id() for node in stage.arena.nodes]
-        self._check("linearizability", check_linearizability(timeline))
-        self._check("durability", origins.violations)
-        self._check("ownership", check_ownership(timeline, origins))
+        for name, violations in check_history(history, timeline):
+            self._check(name, violations)
+        members = [node.config.member_id() for node in stage.cluster.nodes]
         self._check("revisions", check_monotonic(operations, stage.forgetful))
         self._check("revisions", check_caught_up(timeline, history.short_watches, stage.emptied))
-        self._check("leases", check_leases(timeline, origins, history.first_seen()))
         self._check("cluster", check_cluster_facts(operations, members))
-        last = max((each.revision for each in operations if each.is_mutation), default=0)
-        for watch in history.watches:
-            self._check("watch", check_watch(watch, changes))
-            self._check("watch", check_is_complete(watch, last))
-        short = history.short_watches
-        self._check("watch", (text for each in short for text in check_watch(each, changes)))
-        self._check("watch", (text for each in short for text in check_options(each, timeline)))
 
     def _check(self, name: str, violations: Iterable[str]) -> None:
         found = list(violations)
@@ -306,11 +312,11 @@ class _Round:
         if len(found) > _SHOWN_MAX:
             self._report.violations.append(f"{name}: and {len(found) - _SHOWN_MAX} more")
 
-    def _settled_footprints(self, arena: Arena) -> Iterator[str]:
+    def _settled_footprints(self, cluster: Cluster) -> Iterator[str]:
         """Compare resource usage with the pre-fault baseline, allowing some time for connections to close."""
         deadline = time.monotonic() + _FOOTPRINT_SECONDS_MAX
         while True:
-            after = _footprints(arena)
+            after = _footprints(cluster)
             found = [
                 text
                 for name, before in self._before.items()
@@ -321,18 +327,8 @@ class _Round:
             time.sleep(0.2)
 
 
-def _disturb(stage: Stage, site: Site) -> None:
-    """Inject a clock jump and a one-way link failure, if the test environment calls for them."""
-    site.jump()
-    if site.surroundings.oneway and len(stage.arena.nodes) >= 3:
-        with site.one_way(stage.arena.nodes):
-            stage.hold(3 * site.surroundings.election / 1000)
-            stage.wait_writes(_WRITES_AFTER, "while a link works one way")
-        stage.arena.wait_serving()
-
-
-def _footprints(arena: Arena) -> dict[str, dict[str, Footprint]]:
-    return {node.name: node.footprints() for node in arena.arena_nodes if node.is_running}
+def _footprints(cluster: Cluster) -> dict[str, dict[str, Footprint]]:
+    return {node.name: footprints_of(node) for node in cluster.running}
 
 
 def _wait_leases_gone(stage: Stage) -> tuple[tuple[LeaseID, ...], float]:
@@ -342,7 +338,10 @@ def _wait_leases_gone(stage: Stage) -> tuple[tuple[LeaseID, ...], float]:
 
     def are_gone() -> bool:
         nonlocal left
-        with contextlib.suppress(ZetcdError), Client(stage.arena.endpoints, timeout=5.0) as client:
+        with (
+            contextlib.suppress(ZetcdError),
+            Client(stage.cluster.endpoints, timeout=5.0) as client,
+        ):
             listed = client.leases().leases
             # The list is sorted by the granted TTL.
             are_own = listed and client.time_to_live(listed[0]).granted_ttl == _SERVER_TTL_SECONDS
@@ -357,13 +356,14 @@ def _wait_leases_gone(stage: Stage) -> tuple[tuple[LeaseID, ...], float]:
     return left, seconds
 
 
-def _whole_history(arena: Arena, history: History) -> tuple[Changes, Revision]:
+def _whole_history(cluster: Cluster, history: History) -> tuple[Changes, Revision]:
     """Return the store's complete change history and its current revision.
 
     Compacted revisions are taken from the events that the watchers recorded.
     """
     compacted = Timeline(history.operations, {}).maybe_compacted()
-    rest = _watch_everything(arena, compacted + 1)
+    with Client(cluster.endpoints, timeout=20.0) as client:
+        rest = watch_to_the_end(client, compacted + 1, PREFIX)
     records = [
         {revision: events for revision, events in changes_of(each).items() if revision <= compacted}
         for each in history.watches
@@ -371,21 +371,6 @@ def _whole_history(arena: Arena, history: History) -> tuple[Changes, Revision]:
     # Use the history that most watchers agree on, so that a violation is attributed to the faulty member.
     earlier = max(records, key=lambda each: (len(each), records.count(each)))
     return earlier | changes_of(rest), rest.revision
-
-
-def _watch_everything(arena: Arena, start: Revision) -> WatchHistory:
-    """Read the store's history by watching from revision ``start``."""
-    history = WatchHistory("watch of everything", PREFIX, start)
-    with Client(arena.endpoints, timeout=20.0) as client:
-        last: Revision = client.get(b"health").header.revision
-        with client.watch_prefix(PREFIX, start_revision=start) as watch:
-            while history.revision < last:
-                response = watch.next(timeout=20.0)
-                assert response is not None, f"a watch of everything stands at {history.revision}"
-                history.records.append(
-                    WatchRecord(time.monotonic(), response.header.revision, response.events)
-                )
-    return history
 
 
 def _without(log: str, expected: tuple[str, ...]) -> str:

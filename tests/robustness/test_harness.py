@@ -2,12 +2,10 @@
 
 from __future__ import annotations
 
-import dataclasses
 from pathlib import Path
 
 import pytest
 
-from tests.robustness.arena import ArenaSetting
 from tests.robustness.faults.devices import PowerLoss
 from tests.robustness.faults.fault import Fault, Stage
 from tests.robustness.round import Verdict, run_round
@@ -34,9 +32,7 @@ class _Missing(_Nothing):
 class _PowerLossWithoutSync(PowerLoss):
     """A power loss in a cluster that acknowledges writes without syncing them to disk."""
 
-    def setting(self, directory: Path) -> ArenaSetting:
-        setting = super().setting(directory)
-        return dataclasses.replace(setting, extra="unsafe-no-fsync = true\n" + setting.extra)
+    extra = f"unsafe-no-fsync = true\n{PowerLoss.extra}"
 
 
 def test_a_round_in_which_nothing_happens_is_void(tmp_path: Path) -> None:

@@ -22,10 +22,7 @@ def test_every_promise_holds_when(make: FaultFactory, tmp_path: Path) -> None:
     if report.verdict is Verdict.VOID:
         # Retry once in case the machine was busy. Two void rounds in a row indicate a real problem.
         report = run_round(make(), seed=2, directory=tmp_path / "second")
-    if report.verdict is Verdict.NOT_AVAILABLE:
-        pytest.skip(f"not available: {report.reason}")
-    print(report.strikes, "strikes;", "; ".join(report.notes))
-    assert report.verdict is Verdict.PASSED, "\n".join([report.reason, *report.violations])
+    report.assert_passed()
 
 
 def test_the_short_selection_has_every_row_but_the_longest() -> None:

@@ -8,24 +8,22 @@ from __future__ import annotations
 import contextlib
 import http.client
 import os
-import shutil
 import time
 from collections.abc import Callable, Iterator
 from pathlib import Path
 from typing import TypeVar
 
 from bench.systems.network import Line, Network
-from tests.compatibility import released
 from tests.integration.checkpointing import fact, frequent
-from tests.integration.cluster import Cluster, Node
-from tests.ports import free_ports
-from tests.surroundings.description import Surroundings
-from tests.surroundings.site import Site, SiteNode
+from tests.rig.cluster import Cluster
+from tests.rig.faults import equipment
+from tests.rig.node import Node
+from tests.rig.surroundings import Site, Surroundings
+from tests.rig.systems import TREE, release
 from tests.waiting import wait_until
 from zetcd.client import Client
 from zetcd.errors import ZetcdError
 
-_TLS = "[peer-transport-security]\nauto-tls = true\n"
 #: Settings that force a member to fetch a snapshot after it misses a few writes.
 _SHORT_LOG = frequent()
 _Result = TypeVar("_Result")
@@ -36,27 +34,15 @@ def _placed(
     directory: Path, surroundings: Surroundings, extra: str = "", size: int = 3
 ) -> Iterator[tuple[Network, Cluster]]:
     """Yield a cluster that has been configured but not started."""
-    release = os.environ.get("ZETCD_TEST_RELEASE")
-    with Network(surroundings.line) as network, Cluster(directory, size=0) as cluster:
-        site = Site(surroundings, network, 0)
-        for number in range(size):
-            node = SiteNode(f"node{number}", directory / f"node{number}", free_ports(3))
-            node.peer_scheme = "https" if surroundings.tls else "http"
-            node.environment = released.environment_of(release) if release else {}
-            site.place(node)
-            cluster.nodes.append(node)
-        for node in cluster.nodes:
-            node.write_config(_listed(*cluster.nodes), site.settings + extra)
-        yield network, cluster
-
-
-def _listed(*nodes: Node) -> str:
-    return ",".join(f"{each.name}={each.peer_url}" for each in nodes)
+    name, site = os.environ.get("ZETCD_TEST_RELEASE"), Site(surroundings)
+    system = release(name) if name else TREE
+    with equipment([site]) as equip, contextlib.ExitStack() as stack:
+        cluster = stack.push(Cluster(directory, size, extra, system=system, equip=equip))
+        yield site.network, cluster
 
 
 def _start(cluster: Cluster) -> None:
-    for node in cluster.nodes:
-        node.start()
+    cluster.start_missing()
     cluster.wait_serving()
 
 
@@ -104,14 +90,14 @@ def a_distant_founder_that_lost_its_disk_joins(directory: Path) -> None:
     """
     with _placed(directory, Surroundings(tls=True, vanish=True), size=2) as (network, cluster):
         first, second = cluster.nodes
-        first.write_config(_listed(first), _TLS)
+        first.write_config(f"{first.name}={first.peer_url}")
         first.start_serving()
         _ask(first, lambda client: client.member_add([second.peer_url]))
         network.set_line(first.machine, second.machine, Line(round_trip_ms=200))
-        second.write_config(_listed(first, second), f'initial-cluster-state = "existing"\n{_TLS}')
+        second.write_config(cluster.initial_cluster, 'initial-cluster-state = "existing"')
         second.start_serving()
         first.kill()
-        shutil.rmtree(first.data_dir)
+        first.wipe()
         wait_until(lambda: not fact(second, "peer-tls-0", "connections_out"), "its connections end")
         first.log_path.unlink()
         first.start()

@@ -2,9 +2,15 @@
 
 from __future__ import annotations
 
+import contextlib
 import re
 from collections.abc import Iterator, Mapping
 from typing import Final, NamedTuple
+
+import psutil
+
+from tests.rig.node import Node
+from tests.waiting import wait_until
 
 #: A marker included in every value that the workload writes, used to verify that client data is never logged.
 SECRET: Final = "s3cr3t"
@@ -26,6 +32,18 @@ class Footprint(NamedTuple):
     #: The release that the process is running. Descriptor counts are not compared across releases, because different
     #: releases open different sockets.
     version: str = ""
+
+
+def footprints_of(node: Node) -> dict[str, Footprint]:
+    """Return the current resource usage of each actor."""
+    found, status = {}, wait_until(node.status, f"{node.name} answers")
+    for each in status.actors:
+        with contextlib.suppress(psutil.NoSuchProcess):
+            process = psutil.Process(each.pid)
+            found[each.actor] = Footprint(
+                process.num_fds(), process.memory_info().rss, status.version
+            )
+    return found
 
 
 def check_footprints(

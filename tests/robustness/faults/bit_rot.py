@@ -18,24 +18,17 @@ from typing import Final
 
 from tests import crashes
 from tests.integration.cluster import PATIENCE_SECONDS, wait_until
-from tests.robustness.arena import Arena, ArenaNode, ArenaSetting
+from tests.rig.cluster import Cluster
+from tests.rig.damage import flip_bit, overwrite
+from tests.rig.events import take_away
+from tests.rig.node import Node
 from tests.robustness.checkers.hygiene import SECRET
-from tests.robustness.faults.fault import Fault, Stage
+from tests.robustness.faults.fault import STORE_ON_DISK, Fault, Stage, small_segments
 from zetcd.client import Client, put
 from zetcd.health import Status
 from zetcd.messages.kv import TxnRequest
 from zetcd.runtime.lmdb.trust import memory_dir_of
 
-_SETTINGS: Final = """
-corrupt-check-time = "1s"
-max-request-bytes = 65536
-[gateway]
-batch-bytes-max = 4096
-[wal]
-segment-bytes = 262144
-"""
-#: Encrypted runs keep the store on disk, so that both store locations get tested.
-_ON_DISK: Final = '[apply]\nstore-location = "disk"\n'
 #: The number of keys that are written once and never read by the workload. Only the scrubber can detect damage to them.
 _COLD_KEYS: Final = 400
 _COLD_SIZES: Final = (10, 10, 10, 100, 100, 100, 100, 500, 3_000, 9_000)
@@ -51,18 +44,10 @@ Harm = Callable[[Path, random.Random], dict[Path, str]]
 # --- ways to damage a file ---------------------------------------------------------------------------
 
 
-def _write(path: Path, offset: int, content: bytes) -> None:
-    with path.open("r+b", buffering=0) as file:
-        file.seek(offset)
-        file.write(content)
-
-
 def _flip(path: Path, used: int, rng: random.Random) -> str:
     offsets = sorted({rng.randrange(used) for _ in range(rng.choice([1, 4, 16]))})
     for offset in offsets:
-        with path.open("rb") as file:
-            byte = os.pread(file.fileno(), 1, offset) or b"\0"
-        _write(path, offset, bytes([byte[0] ^ 1 << rng.randrange(8)]))
+        flip_bit(path, offset, rng.randrange(8))
     return f"bits flip at {offsets}"
 
 
@@ -74,7 +59,7 @@ def _block(used: int, rng: random.Random) -> tuple[int, int]:
 
 def _zero(path: Path, used: int, rng: random.Random) -> str:
     offset, size = _block(used, rng)
-    _write(path, offset, bytes(size))
+    overwrite(path, offset, bytes(size))
     return f"{size} bytes are zeroed at {offset}"
 
 
@@ -88,7 +73,7 @@ def _misplace(path: Path, used: int, rng: random.Random) -> str:
         each for each in range(0, len(content), 4096 if size > 512 else 512) if each != offset
     ]
     start = rng.choice(starts or [0])
-    _write(path, offset, content[start : start + size])
+    overwrite(path, offset, content[start : start + size])
     return f"{size} bytes at {offset} are those of {source.name} at {start}"
 
 
@@ -156,7 +141,7 @@ def harm_index(directory: Path, _rng: random.Random) -> dict[Path, str]:
     """
     path = _store_parent(directory) / "db" / "data.mdb"
     for match in re.finditer(rb"cold/0009(?=\xff\xff)", path.read_bytes()):
-        _write(path, match.end() - 1, b";")
+        overwrite(path, match.end() - 1, b";")
     return {path: "a bit of a key in the index flips"}
 
 
@@ -186,16 +171,15 @@ class BitRot(Fault):
         self._seeds, self._key_file, self._say = seeds, key_file, say
         self._begins_with_index = begins_with_index
         self._cold: dict[bytes, bytes] = {}
+        self.extra = f'corrupt-check-time = "1s"\n{small_segments(262_144, 65_536)}'
+        if key_file is not None:
+            key_file.write_bytes(base64.b64encode(b"k" * 32))
+            # Encrypted runs keep the store on disk, so that both store locations get tested.
+            self.extra = f'encryption-key-file = "{key_file}"\n{self.extra}{STORE_ON_DISK}'
 
-    def setting(self, directory: Path) -> ArenaSetting:
-        if self._key_file is None:
-            return ArenaSetting(extra=_SETTINGS)
-        self._key_file.write_bytes(base64.b64encode(b"k" * 32))
-        return ArenaSetting(extra=f'encryption-key-file = "{self._key_file}"{_SETTINGS}{_ON_DISK}')
-
-    def prepare(self, arena: Arena) -> None:
+    def prepare(self, cluster: Cluster) -> None:
         """Wait until checksums and encryption are active, then write values in every storage format."""
-        for node in arena.nodes:
+        for node in cluster.nodes:
             wait_until(lambda node=node: self._is_converted(node), f"{node.name} is converted")
         rng = random.Random(0)
         for number in range(_COLD_KEYS):
@@ -203,11 +187,11 @@ class BitRot(Fault):
             filling = rng.choice([rng.randbytes(size), rng.randbytes(size // 8) * 8])
             self._cold[b"cold/%04d" % number] = SECRET.encode() + filling
         puts = [put(key, value) for key, value in self._cold.items()]
-        with Client(arena.endpoints, timeout=PATIENCE_SECONDS) as client:
+        with Client(cluster.endpoints, timeout=PATIENCE_SECONDS) as client:
             for start in range(0, len(puts), 5):
                 client.call_any(TxnRequest(success=tuple(puts[start : start + 5])))
 
-    def _is_converted(self, node: ArenaNode) -> bool:
+    def _is_converted(self, node: Node) -> bool:
         facts = node.actor("apply-0").facts
         is_encrypted = self._key_file is None or facts.get("encryption_percent") == "100"
         is_alone = not list(node.data_dir.glob("db.*"))
@@ -216,42 +200,39 @@ class BitRot(Fault):
     def inject(self, stage: Stage) -> None:
         crashes.expect(crashes.DAMAGED_STORE)
         if self._begins_with_index:
-            found = self._round(stage, stage.arena.arena_leader(), "running", harm_index, 0)
+            found = self._round(stage, stage.cluster.leader(), "running", harm_index, 0)
             stage.expect(found == ["store"], f"a flipped bit in the index was found as {found}")
         for seed in self._seeds:
             rng = random.Random(f"member {seed}")
-            leader = stage.arena.arena_leader()
-            node = rng.choice([leader, *stage.arena.arena_nodes])
+            leader = stage.cluster.leader()
+            node = rng.choice([leader, *stage.cluster.nodes])
             state = rng.choice(["running", "running", "running", "stopped", "killed"])
-            others = [each for each in stage.arena.arena_nodes if each is not node]
+            others = [each for each in stage.cluster.nodes if each is not node]
             others = rng.sample(others, rng.randint(0, len(others)))
             self._round(stage, node, state, harm_anything, seed, others=others)
 
     def _round(
         self,
         stage: Stage,
-        node: ArenaNode,
+        node: Node,
         state: str,
         harm: Harm,
         seed: int,
         *,
-        others: Sequence[ArenaNode] = (),
+        others: Sequence[Node] = (),
     ) -> list[str]:
         """Damage ``node`` and one file on each of ``others``, and return the parts reported as damaged."""
         began, logged = time.monotonic(), {each: len(each.log()) for each in (node, *others)}
         stage.forgetful.update(each.name for each in logged)
-        if state == "stopped":
-            assert node.stop() == 0, f"{node.name} did not stop cleanly before seed {seed}"
-        elif state == "killed":
-            node.kill()
+        if state != "running":
+            take_away(node, state)
         done = {node: self._strike(node, harm, seed, f"seed {seed}: {node.name}, {state}")}
         for each in others:
             done[each] = self._strike(
                 each, _harm_one_copy, f"{seed} {each.name}", f"    and {each.name}"
             )
         stage.strikes += 1
-        if not node.is_running:
-            node.start()
+        stage.cluster.start_missing()
         _wait_intact(stage, list(done), f"seed {seed}")
         if state == "running" and any(map(_is_small, done[node])):
             # Most of the small files are read only at startup.
@@ -269,7 +250,7 @@ class BitRot(Fault):
         self._say(f"    found: {', '.join(found) or 'nothing'}; {time.monotonic() - began:.0f} s")
         return found
 
-    def _strike(self, node: ArenaNode, harm: Harm, seed: int | str, label: str) -> list[Path]:
+    def _strike(self, node: Node, harm: Harm, seed: int | str, label: str) -> list[Path]:
         # Remove the traces of earlier repairs, or the member would give up on the fourth incident.
         for parent in (node.data_dir, Path(node.config.wal_dir)):
             shutil.rmtree(parent / "damaged", ignore_errors=True)
@@ -278,13 +259,13 @@ class BitRot(Fault):
         self._say(f"{label}: {what}")
         return list(done)
 
-    def _check_cold_keys(self, node: ArenaNode, seed: int) -> None:
+    def _check_cold_keys(self, node: Node, seed: int) -> None:
         with Client(node.endpoint, timeout=PATIENCE_SECONDS) as client:
             stored = {kv.key: kv.value for kv in client.get_prefix(b"cold/").kvs}
         assert stored == self._cold, f"{node.name} has other cold keys after seed {seed}"
 
 
-def _wait_intact(stage: Stage, nodes: list[ArenaNode], after: str) -> None:
+def _wait_intact(stage: Stage, nodes: list[Node], after: str) -> None:
     """Wait until the members have completed a clean scrub and accept writes, and the cluster is healthy."""
     since, deadline = time.time(), time.monotonic() + 2 * PATIENCE_SECONDS
     for node, writes in [(each, stage.load.writes_at(each.name)) for each in nodes]:
@@ -293,8 +274,8 @@ def _wait_intact(stage: Stage, nodes: list[ArenaNode], after: str) -> None:
             stage.hold(_POLL_SECONDS)
 
 
-def _lacking(stage: Stage, node: ArenaNode, since: float, writes: int) -> str:
-    for each in stage.arena.nodes:
+def _lacking(stage: Stage, node: Node, since: float, writes: int) -> str:
+    for each in stage.cluster.nodes:
         each.assert_running()
     if stage.load.writes_at(node.name) <= writes:
         return f"no write at {node.name}"
@@ -304,7 +285,7 @@ def _lacking(stage: Stage, node: ArenaNode, since: float, writes: int) -> str:
         return f"{node.name} has not scrubbed everything: {snapshot}"
     if own.states.wal is None or own.states.wal.damage is not None:
         return f"the log of {node.name} is not repaired: {own.states.wal}"
-    for each in stage.arena.nodes:
+    for each in stage.cluster.nodes:
         status = each.status()
         verdict = None if status is None else status.verdict
         if verdict is None or verdict.status is not Status.HEALTHY:

@@ -5,7 +5,7 @@ from __future__ import annotations
 from pathlib import Path
 from typing import Final
 
-from tests.robustness.arena import ArenaSetting
+from tests.rig.node import Node
 from tests.robustness.faults.fault import Fault, Stage
 
 #: The locations of libfaketime on Debian and Fedora.
@@ -33,15 +33,15 @@ class ClockJump(Fault):
             # Skip the lease checks, because TTLs are measured with the monotonic clock. This fault makes that clock
             # jump, which never happens on a real kernel.
             self.exempt = ("leases",)
-        self._file = Path()
 
     def missing(self) -> str:
         return "" if _library() else "libfaketime is not installed"
 
-    def setting(self, directory: Path) -> ArenaSetting:
-        self._file = directory / "clock"
+    def equip(self, node: Node) -> None:
+        super().equip(node)
+        self._file = node.directory.with_name("clock")
         self._set("+0")
-        environment = {
+        node.environment = {
             "LD_PRELOAD": _library(),
             "FAKETIME_TIMESTAMP_FILE": str(self._file),
             "FAKETIME_NO_CACHE": "1",
@@ -49,8 +49,7 @@ class ClockJump(Fault):
             "FAKETIME_DISABLE_SHM": "1",
         }
         if not self._is_monotonic_too:
-            environment["FAKETIME_DONT_FAKE_MONOTONIC"] = "1"
-        return ArenaSetting(environment=environment)
+            node.environment["FAKETIME_DONT_FAKE_MONOTONIC"] = "1"
 
     def _set(self, offset: str) -> None:
         new = self._file.with_suffix(".new")
@@ -58,12 +57,12 @@ class ClockJump(Fault):
         new.rename(self._file)
 
     def inject(self, stage: Stage) -> None:
-        term = stage.arena.highest_term()
+        term = stage.cluster.highest_term()
         for offset in self._offsets:
             self._set(offset)
             stage.strikes += 1
             stage.hold(_JUMPED_SECONDS if len(self._offsets) < 5 else 1.0)
-        elections = stage.arena.highest_term() - term
+        elections = stage.cluster.highest_term() - term
         if not self._is_monotonic_too:
             stage.expect(elections == 0, f"{elections} elections by jumps of the wall clock")
 

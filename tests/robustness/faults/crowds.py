@@ -2,30 +2,28 @@
 
 from __future__ import annotations
 
-import os
-import signal
-import subprocess
+import contextlib
 import sys
-import threading
 import time
+from concurrent.futures import ThreadPoolExecutor
+from functools import partial
 from pathlib import Path
 from typing import Final
 
 import msgspec
 import psutil
 
-from tests.logs import whole_lines
-from tests.robustness.arena import ArenaSetting
+from bench.systems.member import MemberProcess
+from tests.integration.signals import stopped
+from tests.rig.loop_thread import LoopThread
 from tests.robustness.changes import changes_of
 from tests.robustness.checkers.watch_guarantees import check_is_complete, check_watch
 from tests.robustness.faults.fault import Fault, Stage
 from tests.robustness.history import WatchHistory, WatchRecord
-from tests.robustness.loop_thread import LoopThread
 from zetcd.client import AsyncClient, Client, put
-from zetcd.errors import ZetcdError
 from zetcd.messages.client import UnaryRequest
 from zetcd.messages.cluster import SnapshotReadRequest
-from zetcd.messages.kv import CompactionRequest, Event
+from zetcd.messages.kv import CompactionRequest
 from zetcd.messages.lease import LeaseGrantRequest, LeaseGrantResponse
 
 _LEASES: Final = 10_000
@@ -34,6 +32,7 @@ _TTL_SECONDS: Final = 8
 _EXPIRY_SECONDS_MAX: Final = 30.0
 _LEASE_PREFIX: Final = b"mass/"
 _FLOOD_PREFIX: Final = b"flood/"
+_LAST_KEY: Final = _FLOOD_PREFIX + b"end"
 _WATCHERS: Final = 50
 _FLOOD_PUTS_PER_SECOND: Final = 100
 _STOPPED_CLIENTS: Final = 10
@@ -51,7 +50,7 @@ class MassExpiry(Fault):
         self.name = f"{_LEASES} leases end at once{extra}"
 
     def inject(self, stage: Stage) -> None:
-        with Client(stage.arena.endpoints, timeout=30.0) as client:
+        with Client(stage.cluster.endpoints, timeout=30.0) as client:
             granted_at = time.monotonic()
             _grant_many(client)
             stage.note(f"granted in {time.monotonic() - granted_at:.1f} s")
@@ -63,30 +62,19 @@ class MassExpiry(Fault):
         stage.hold(max(0.0, last_granted_at + _TTL_SECONDS - time.monotonic()))
         began = time.monotonic()
         if self.kills_leader:
-            stage.arena.arena_leader().kill()
+            stage.cluster.leader().kill()
         limit = _EXPIRY_SECONDS_MAX + (_TTL_SECONDS + 2 if self.kills_leader else 0)
-        with Client([node.endpoint for node in stage.arena.running], timeout=10.0) as client:
+        survivor = stage.cluster.running[0]
 
-            def are_gone() -> bool:
-                try:
-                    return client.get_prefix(_LEASE_PREFIX, count_only=True).count == 0
-                except ZetcdError:
-                    return False
+        def are_gone(client: Client) -> bool:
+            return client.get_prefix(_LEASE_PREFIX, count_only=True).count == 0
 
-            stage.expect(stage.wait(are_gone, 2 * limit), "leases that have ended are still there")
+        is_done = stage.wait(lambda: survivor.attempt(are_gone, 10.0), 2 * limit)
+        stage.expect(is_done, "leases that have ended are still there")
         stage.note(f"all gone {time.monotonic() - began:.1f} s after their time")
-        latencies = sorted(
-            each.returned - each.invoked
-            for each in list(stage.load.history.operations)
-            if each.is_ok and each.is_mutation and each.invoked >= began
-        )
+        latencies = sorted(e.returned - e.invoked for e in stage.writes_since(began) if e.is_ok)
         if latencies:
             stage.note(f"put p99 {latencies[len(latencies) * 99 // 100] * 1000:.0f} ms meanwhile")
-
-    def heal(self, stage: Stage) -> None:
-        for node in stage.arena.nodes:
-            if not node.is_running:
-                node.start()
 
 
 def _grant_many(client: Client) -> None:
@@ -119,63 +107,43 @@ class WatchFlood(Fault):
         self.seconds = seconds
         flood = f"{_WATCHERS} watchers x {_FLOOD_PUTS_PER_SECOND}/s"
         self.name = f"{flood}, {_STOPPED_CLIENTS} clients stopped for {seconds:g} s"
-        self._stopped: subprocess.Popen[bytes] | None = None
-        self._crowd: LoopThread | None = None
-
-    def setting(self, directory: Path) -> ArenaSetting:
-        return ArenaSetting()
 
     def inject(self, stage: Stage) -> None:
         node = stage.victim("follower")
         gateway = psutil.Process(node.actor("gateway-0").pid)
-        crowd = self._crowd = LoopThread("crowd")
+        crowd = self.resources.enter_context(contextlib.closing(LoopThread("crowd")))
         watches = [WatchHistory(f"flood watch {n}", _FLOOD_PREFIX, 1) for n in range(_WATCHERS)]
-        for watch in watches:
-            crowd.loop.call_soon_threadsafe(_begin_watch, crowd, node.endpoint, watch)
-        output = stage.directory / "stopped-clients"
-        self._stopped = _start_client_process(node.endpoint, output)
-        stage.expect(stage.wait(lambda: _lines(output) >= _STOPPED_CLIENTS), "no client watches")
+        crowd.do(lambda: [crowd.loop.create_task(_follow(node.endpoint, each)) for each in watches])
+        folder = stage.directory / "stopped-clients"
+        folder.mkdir()
+        command = [sys.executable, "-m", __name__, node.endpoint, folder]
+        clients = self.resources.enter_context(MemberProcess(command))
+        stage.expect(_all_have_written(stage, folder, "*.ready"), "no client watches")
         before = gateway.memory_info().rss
-        os.kill(self._stopped.pid, signal.SIGSTOP)
-        stage.strikes = _STOPPED_CLIENTS
-        written = _flood(stage, node.endpoint, self.seconds)
-        growth = gateway.memory_info().rss - before
+        with stopped(clients.pid):
+            stage.strikes = _STOPPED_CLIENTS
+            written = _flood(stage, node.endpoint, self.seconds)
+            growth = gateway.memory_info().rss - before
         stage.note(f"gateway grew by {growth / 1e6:.1f} MB, {written} puts")
         stage.expect(growth <= _GROWTH_BYTES_MAX, f"the gateway grew by {growth} bytes")
-        os.kill(self._stopped.pid, signal.SIGCONT)
         with Client(node.endpoint, timeout=10.0) as client:
-            last = client.put(_FLOOD_PREFIX + b"end", b"the end").header.revision
+            last = client.put(_LAST_KEY, b"the end").header.revision
         is_done = stage.wait(lambda: all(each.revision >= last for each in watches))
         stage.expect(is_done, "watchers of a healthy client do not come to the end")
-        is_done = stage.wait(lambda: _ends(output) >= _STOPPED_CLIENTS)
-        stage.expect(is_done, f"only {_ends(output)} stopped clients came to the end")
-        self._compare(stage, watches, output, last)
-
-    def _compare(self, stage: Stage, watches: list[WatchHistory], output: Path, last: int) -> None:
-        """Check that all watchers saw the same events.
-
-        One watcher serves as the reference, which the final check verifies.
-        """
+        stage.expect(
+            _all_have_written(stage, folder, "*.seen"), "stopped clients do not come to the end"
+        )
+        watches += [
+            msgspec.msgpack.decode(each.read_bytes(), type=WatchHistory)
+            for each in folder.glob("*.seen")
+        ]
+        # All watchers must have seen the same events as the first.
         changes = changes_of(watches[0])
-        for watch in [*watches, *_histories(output)]:
-            found = [*check_watch(watch, changes), *check_is_complete(watch, last)]
-            stage.complaints += found[:1]
+        for watch in watches:
+            stage.complaints += [*check_watch(watch, changes), *check_is_complete(watch, last)][:1]
 
     def heal(self, stage: Stage) -> None:
         self.clean_up()
-
-    def clean_up(self) -> None:
-        if self._crowd is not None:
-            self._crowd.close()
-            self._crowd = None
-        if self._stopped is not None:
-            self._stopped.kill()
-            self._stopped.wait()
-            self._stopped = None
-
-
-def _begin_watch(crowd: LoopThread, endpoint: str, watch: WatchHistory) -> None:
-    crowd.loop.create_task(_follow(endpoint, watch))
 
 
 async def _follow(endpoint: str, history: WatchHistory) -> None:
@@ -206,81 +174,31 @@ def _flood(stage: Stage, endpoint: str, seconds: float) -> int:
 # --- clients that run in a separate process so that they can be suspended -----------------------------
 
 
-class _Line(msgspec.Struct):
-    """One line of the client process's output, describing a single watch response."""
-
-    client: int
-    revision: int
-    events: tuple[Event, ...]
+def _all_have_written(stage: Stage, folder: Path, pattern: str) -> bool:
+    return stage.wait(lambda: len(list(folder.glob(pattern))) == _STOPPED_CLIENTS)
 
 
-def _start_client_process(endpoint: str, output: Path) -> subprocess.Popen[bytes]:
-    output.touch()
-    return subprocess.Popen(
-        [sys.executable, "-m", "tests.robustness.faults.crowds", endpoint, str(output)],
-        stdin=subprocess.DEVNULL,
+def _follow_to_the_end(endpoint: str, folder: Path, number: int) -> None:
+    """Watch until the last put, and then write the watch's history to a file."""
+    history, ready = (
+        WatchHistory(f"stopped client {number}", _FLOOD_PREFIX, 1),
+        folder / f"{number}.ready",
     )
-
-
-def _lines(output: Path) -> int:
-    return output.read_bytes().count(b"\n")
-
-
-def _read(output: Path) -> list[_Line]:
-    return [msgspec.json.decode(line, type=_Line) for line in whole_lines(output).splitlines()]
-
-
-def _ends(output: Path) -> int:
-    """Return how many clients have seen the last put."""
-    text = output.read_bytes()
-    return (
-        0
-        if b"Zmxvb2QvZW5k" not in text
-        else len(
-            {
-                line.client
-                for line in _read(output)
-                if any(event.kv.key == _FLOOD_PREFIX + b"end" for event in line.events)
-            }
-        )
-    )
-
-
-def _histories(output: Path) -> list[WatchHistory]:
-    histories = [
-        WatchHistory(f"stopped client {number}", _FLOOD_PREFIX, 1)
-        for number in range(_STOPPED_CLIENTS)
-    ]
-    for line in _read(output):
-        record = WatchRecord(0.0, line.revision, line.events)
-        histories[line.client].records.append(record)
-    return histories
-
-
-def _client_process(endpoint: str, output: str) -> None:
-    """Run several clients, each of which opens one watch and writes its responses to a file."""
-    lock = threading.Lock()
-    with Path(output).open("ab", buffering=0) as file:
-
-        def follow(number: int) -> None:
-            with Client(endpoint, timeout=20.0) as client:
-                watch = client.watch_prefix(_FLOOD_PREFIX, start_revision=1)
-                line = _Line(number, 0, ())
-                while True:
-                    with lock:
-                        file.write(msgspec.json.encode(line) + b"\n")
-                    response = watch.next()
-                    assert response is not None
-                    line = _Line(number, response.header.revision, response.events)
-
-        threads = [
-            threading.Thread(target=follow, args=(number,)) for number in range(_STOPPED_CLIENTS)
-        ]
-        for thread in threads:
-            thread.start()
-        for thread in threads:
-            thread.join()
+    with Client(endpoint, timeout=20.0) as client:
+        watch = client.watch_prefix(_FLOOD_PREFIX, start_revision=1)
+        ready.touch()
+        for response in watch:
+            history.records.append(WatchRecord(0.0, response.header.revision, response.events))
+            if any(event.kv.key == _LAST_KEY for event in response.events):
+                break
+    ready.write_bytes(msgspec.msgpack.encode(history))
+    ready.rename(ready.with_suffix(".seen"))
 
 
 if __name__ == "__main__":
-    _client_process(*sys.argv[1:])
+    with ThreadPoolExecutor(_STOPPED_CLIENTS) as pool:
+        list(
+            pool.map(
+                partial(_follow_to_the_end, sys.argv[1], Path(sys.argv[2])), range(_STOPPED_CLIENTS)
+            )
+        )

@@ -2,29 +2,25 @@
 
 from __future__ import annotations
 
-import contextlib
 import random
 import time
 from collections.abc import Callable, Sequence
-from pathlib import Path
 from typing import Final, NamedTuple
 
 import psutil
 
 from bench.systems.device import Device, device_missing
 from tests.compatibility.record import PREVIOUS_RELEASE
-from tests.compatibility.released import environment_of
-from tests.rig.node import kill_processes, lose_power, member_device
-from tests.robustness.arena import ArenaNode, ArenaSetting
+from tests.rig.damage import fill_disk
+from tests.rig.node import Node, kill_processes, lose_power
+from tests.rig.systems import release
 from tests.robustness.faults.fault import Fault, Stage
 from tests.robustness.faults.spare_segments import (
-    fill_disk,
-    growing_log,
+    GrowingLog,
     wait_for_reserve,
     wait_for_spare,
 )
 
-_SMALL_SEGMENTS: Final = "[wal]\nsegment-bytes = 8388608\n"
 _WRITES_AFTER: Final = 5
 #: How long to wait for a member to exit after its device fails. A member that has nothing to write might not notice the
 #: failure.
@@ -51,38 +47,24 @@ _ENDINGS: Final = ("recovery", "a kill", "a kill of wal", "EIO", "power loss", "
 class OnDevices(Fault):
     """Base class for faults that put each member's data and log output on a dedicated block device."""
 
-    def __init__(self, file_system: str = "ext4") -> None:
-        self._file_system = file_system
-        self._devices: dict[str, Device] = {}
-        self._mounts = contextlib.ExitStack()
+    extra = "[wal]\nsegment-bytes = 8388608\n"
+    file_system = "ext4"
 
     def missing(self) -> str:
         return device_missing()
 
-    def setting(self, directory: Path) -> ArenaSetting:
-        for name in ("node0", "node1", "node2"):
-            mounted = member_device(directory / name, self._file_system)
-            self._devices[name] = self._mounts.enter_context(mounted)
-        paths = dict(enumerate(each.path for each in self._devices.values()))
-        return ArenaSetting(
-            extra=_SMALL_SEGMENTS,
-            data_dirs={number: path / "data" for number, path in paths.items()},
-            log_paths={number: path / "log" for number, path in paths.items()},
-        )
+    def equip(self, node: Node) -> None:
+        super().equip(node)
+        node.log_path = node.mount(self.file_system).path / "log"
 
-    def _lose_power(self, stage: Stage, nodes: Sequence[ArenaNode]) -> None:
-        lose_power(*((node, self._devices[node.name]) for node in nodes))
+    def _lose_power(self, stage: Stage, nodes: Sequence[Node]) -> None:
+        lose_power(*((node, node.device) for node in nodes))
         stage.forgetful.update(node.name for node in nodes)
 
     def heal(self, stage: Stage) -> None:
-        for device in self._devices.values():
-            device.heal()
-        for node in stage.arena.nodes:
-            if not node.is_running:
-                node.start()
-
-    def clean_up(self) -> None:
-        self._mounts.close()
+        for node in stage.cluster.nodes:
+            node.device.heal()
+        super().heal(stage)
 
 
 class PowerLoss(OnDevices):
@@ -91,12 +73,11 @@ class PowerLoss(OnDevices):
     row = 12
 
     def __init__(self, who: str) -> None:
-        super().__init__()
         self.who = who
         self.name = f"power loss of {'all members' if who == 'all' else f'the {who}'}"
 
     def inject(self, stage: Stage) -> None:
-        nodes = stage.arena.arena_nodes if self.who == "all" else [stage.victim(self.who)]
+        nodes = stage.victims(self.who)
         self._lose_power(stage, nodes)
         stage.strikes += len(nodes)
         if self.who != "all":
@@ -142,13 +123,13 @@ class DeviceTrouble(OnDevices):
         file_system: str = "ext4",
         say: Callable[[str], object] = lambda _: None,
     ) -> None:
-        super().__init__(file_system)
+        self.file_system = file_system
         self._incidents, self._say = incidents, say
         self.name = f"{file_system}: {incidents[0]}" if len(incidents) == 1 else file_system
 
     def inject(self, stage: Stage) -> None:
         for incident in self._incidents:
-            stage.arena.start_bystanders()
+            stage.start_bystanders()
             began = time.monotonic()
             if incident.trouble in _SPARE_TROUBLES:
                 self._interrupt_spare(stage, incident)
@@ -156,20 +137,20 @@ class DeviceTrouble(OnDevices):
                 self._suffer(stage, incident)
             stage.strikes += 1
             self.heal(stage)
-            stage.arena.wait_serving()
-            for name in stage.arena.members:
-                _expect_writes(stage, name, incident)
+            stage.cluster.wait_serving()
+            for name in stage.load.members:
+                stage.wait_writes_at(name, f"after {incident}")
             self._say(f"  {incident}: took {time.monotonic() - began:.0f} s")
 
     def _interrupt_spare(self, stage: Stage, incident: Incident) -> None:
         nodes = _victims(stage, incident.who)
-        fillers = [self._devices[node.name].path / "filler" for node in nodes]
+        fillers = [node.device.path / "filler" for node in nodes]
         is_sudden = "reserve" in incident.trouble
         if is_sudden:
             wait_for_reserve(stage, nodes[0])
         for node in nodes:
-            self._devices[node.name].slow(0.6 if is_sudden else 0.05, flush_seconds=0.01)
-        with growing_log(stage):
+            node.device.slow(0.6 if is_sudden else 0.05, flush_seconds=0.01)
+        with GrowingLog(stage):
             wait_for_spare(stage, nodes[:1], until_used=True)
             if "switch" not in incident.trouble:
                 # The first switch has used up any reserve, so this spare segment is filled on the slow disk.
@@ -184,16 +165,14 @@ class DeviceTrouble(OnDevices):
             filler.unlink(missing_ok=True)
         self._serve_with_previous_release(stage, nodes[0], incident)
 
-    def _serve_with_previous_release(
-        self, stage: Stage, node: ArenaNode, incident: Incident
-    ) -> None:
-        stage.arena.bystanders.leave(node.name)
-        node.prefix = ["env", *map("=".join, environment_of(PREVIOUS_RELEASE).items())]
+    def _serve_with_previous_release(self, stage: Stage, node: Node, incident: Incident) -> None:
+        stage.bystanders.leave(node.name)
+        current, node.system = node.system, release(PREVIOUS_RELEASE)
         self.heal(stage)
-        node.prefix = []
-        stage.arena.wait_serving()
-        _expect_writes(stage, node.name, incident)
-        for each in stage.arena.nodes:
+        node.system = current
+        stage.cluster.wait_serving()
+        stage.wait_writes_at(node.name, f"after {incident}")
+        for each in stage.cluster.nodes:
             # A repair from the other members would hide a log that recovery has rejected.
             is_rejected = (each.data_dir / "wal/damaged").exists()
             stage.expect(not is_rejected, f"the log of {each.name} was damaged by {incident}")
@@ -203,7 +182,7 @@ class DeviceTrouble(OnDevices):
         nodes = _victims(stage, incident.who)
         wals = [psutil.Process(node.actor("wal-0").pid) for node in nodes]
         for node in nodes:
-            TROUBLES[incident.trouble](self._devices[node.name])
+            TROUBLES[incident.trouble](node.device)
         stage.hold(incident.seconds)
         if len(nodes) == 1:
             stage.wait_writes(_WRITES_AFTER, f"during {incident}")
@@ -220,37 +199,31 @@ class DeviceTrouble(OnDevices):
             case "power loss":
                 self._lose_power(stage, nodes)
             case "power loss of all":
-                self._lose_power(stage, stage.arena.arena_nodes)
+                self._lose_power(stage, stage.cluster.nodes)
 
-    def _kill(self, nodes: Sequence[ArenaNode], release: Callable[[Device], None]) -> None:
+    def _kill(self, nodes: Sequence[Node], release: Callable[[Device], None]) -> None:
         """Kill the members.
 
         A process that is blocked on device I/O cannot exit until ``release`` is called.
         """
         processes = kill_processes(nodes)
         for node in nodes:
-            release(self._devices[node.name])
+            release(node.device)
         for node in nodes:
             node.wait_exit(processes)
 
-    def _fail(self, stage: Stage, nodes: Sequence[ArenaNode]) -> None:
+    def _fail(self, stage: Stage, nodes: Sequence[Node]) -> None:
         """Make the devices fail, then remount them. In-memory stores are left untouched."""
         for node in nodes:
-            self._devices[node.name].fail()
+            node.device.fail()
         stage.wait(lambda: all(node.has_ended for node in nodes), _EXIT_SECONDS)
         self._kill(nodes, Device.cut_power)
         for node in nodes:
-            self._devices[node.name].remount()
+            node.device.remount()
             stage.forgetful.add(node.name)
 
 
-def _victims(stage: Stage, who: str) -> list[ArenaNode]:
+def _victims(stage: Stage, who: str) -> list[Node]:
     if who in ("the leader", "a follower"):
         return [stage.victim(who.split()[1])]
-    return stage.rng.sample(stage.arena.arena_nodes, 2 if who == "two members" else 3)
-
-
-def _expect_writes(stage: Stage, name: str, incident: Incident) -> None:
-    goal = stage.load.writes_at(name) + _WRITES_AFTER
-    has_writes = stage.wait(lambda: stage.load.writes_at(name) >= goal)
-    stage.expect(has_writes, f"no writes at {name} after {incident}")
+    return stage.rng.sample(stage.cluster.nodes, 2 if who == "two members" else 3)

@@ -2,30 +2,28 @@
 
 from __future__ import annotations
 
+import contextlib
 import time
 from pathlib import Path
 from typing import Final
 
 import psutil
 
-from tests.robustness.arena import ArenaNode, ArenaSetting
-from tests.robustness.faults.fault import RECOVERY_SECONDS_MAX, Fault, Stage
-from tests.robustness.faults.mounts import Mount, Tmpfs, mount_missing
+from tests.rig.conditions import SlowSyncs
+from tests.rig.damage import fill_disk
+from tests.rig.node import Node
+from tests.robustness.faults.fault import (
+    RECOVERY_SECONDS_MAX,
+    STORE_ON_DISK,
+    Fault,
+    Stage,
+    small_segments,
+)
+from tests.robustness.faults.mounts import Tmpfs, mount_missing
 from tests.robustness.faults.syscalls import Injection, strace_missing
 from tests.robustness.history import Operation
 from zetcd.errors import ExitCode
 
-#: Use small segments, because a full disk is noticed when the next segment is created. Requests must be limited to fit
-#: in these segments.
-_SMALL_SEGMENTS: Final = """
-max-request-bytes = 65536
-[gateway]
-batch-bytes-max = 65536
-[wal]
-segment-bytes = 262144
-"""
-#: A failed write to a store in memory only moves the store to disk, and does not stop the member.
-_STORE_ON_DISK: Final = '\n[apply]\nstore-location = "disk"\n'
 _DISK_BYTES: Final = 32 * 1024 * 1024
 #: How long the disk remains slow, in seconds.
 _SLOW_SECONDS: Final = 8.0
@@ -40,67 +38,47 @@ class DiskFull(Fault):
         """Configure the fault. ``what`` selects the disk to fill, either ``log`` or ``store``."""
         self.what, self.role = what, role
         self.name = f"disk full: {what} of the {role}"
-        self._mounts: list[Mount] = []
+        # A full disk is noticed when the next segment is created. A failed write to a store in memory only moves the
+        # store to disk, and does not stop the member.
+        self.extra = small_segments(262_144, 65_536, 65_536) + STORE_ON_DISK * (what == "store")
+        self._fillers: dict[str, Path] = {}
         # The member logs the reason for its exit.
         self.expected_log = ("ENOSPC", "No space left on device", "DiskFailed", "Traceback (most")
 
     def missing(self) -> str:
         return mount_missing()
 
-    def setting(self, directory: Path) -> ArenaSetting:
-        wal_dirs: dict[int, str] = {}
-        for number in range(3):
-            if self.what == "log":
-                path = directory / f"disk{number}"
-                wal_dirs[number] = f'wal-dir = "{path}/wal"\n'
-            else:
-                data_dir = directory / f"node{number}" / "data"
-                data_dir.mkdir(mode=0o700, parents=True)
-                path = data_dir / "db"
-            self._mounts.append(Tmpfs(path, _DISK_BYTES))
-        on_disk = "" if self.what == "log" else _STORE_ON_DISK
-        return ArenaSetting(extra=_SMALL_SEGMENTS + on_disk, extra_of=wal_dirs)
+    def equip(self, node: Node) -> None:
+        super().equip(node)
+        if self.what == "log":
+            path = node.directory / "disk"
+            node.parameters += f'wal-dir = "{path}/wal"\n'
+        else:
+            node.data_dir.mkdir(mode=0o700, parents=True)
+            path = node.data_dir / "db"
+        self.resources.callback(Tmpfs(path, _DISK_BYTES).close)
+        self._fillers[node.name] = path / "filler"
 
     def inject(self, stage: Stage) -> None:
         node = stage.victim(self.role)
-        number = stage.arena.arena_nodes.index(node)
-        self._filler = self._mounts[number].path / "filler"
-        self._fill()
-        processes = node.processes()
-        began = time.monotonic()
-
-        def is_full() -> bool:
-            self._fill()
-            return node.has_ended
-
+        filler, processes = self._fillers[node.name], node.processes()
         # Keep filling the disk, or the store could reallocate the space of the pages that it frees.
-        has_ended = stage.wait(is_full, 3 * RECOVERY_SECONDS_MAX)
-        stage.expect(has_ended, "the member went on with a full disk")
-        if not has_ended:
-            return
+        stage.wait(lambda: fill_disk(filler) or node.has_ended, 3 * RECOVERY_SECONDS_MAX)
         stage.strikes += 1
+        if _has_left_its_disk(stage, node, processes, "with a full disk"):
+            stage.wait_writes(50, "at the members that have room")
+        filler.unlink()
+
+
+def _has_left_its_disk(
+    stage: Stage, node: Node, processes: list[psutil.Process], what: str
+) -> bool:
+    """Check that a member has exited with the code for a failed disk, and return whether it has exited."""
+    stage.expect(node.has_ended, f"the member went on {what}")
+    if node.has_ended:
         code = node.wait_exit(processes)
-        stage.note(f"exit {code} after {time.monotonic() - began:.1f} s")
         stage.expect(code == ExitCode.DISK, f"ended with {code}, not with {ExitCode.DISK}")
-        stage.wait_writes(50, "at the members that have room")
-
-    def _fill(self) -> None:
-        """Use up all free space on the disk."""
-        chunk = bytes(64 * 1024)
-        with self._filler.open("ab", buffering=0) as file:
-            while chunk:
-                try:
-                    file.write(chunk)
-                except OSError:
-                    chunk = chunk[: len(chunk) // 2]
-
-    def heal(self, stage: Stage) -> None:
-        self._filler.unlink(missing_ok=True)
-        _start_missing(stage)
-
-    def clean_up(self) -> None:
-        for mount in self._mounts:
-            mount.close()
+    return not node.is_running
 
 
 class FailingDisk(Fault):
@@ -112,36 +90,30 @@ class FailingDisk(Fault):
         self.actor, self.call, self.role, self.nth = actor, call, role, nth
         self.name = f"EIO: {call} {nth} of {actor} of the {role}"
         self.expected_log = ("Input/output error", "DiskFailed", "Traceback (most")
-        self._injection: Injection | None = None
+        self.extra = STORE_ON_DISK * (actor == "apply-0")
 
     def missing(self) -> str:
         return strace_missing()
-
-    def setting(self, directory: Path) -> ArenaSetting:
-        return ArenaSetting(extra=_STORE_ON_DISK if self.actor == "apply-0" else "")
 
     def inject(self, stage: Stage) -> None:
         node = stage.victim(self.role)
         processes = node.processes()
         pid = node.actor(self.actor).pid
         action = f"error=EIO:when={self.nth}"
-        self._injection = Injection(pid, self.call, action, stage.directory / "strace")
-        injection = self._injection
-        stage.expect(stage.wait(lambda: injection.count > 0), "no call failed")
-        failed_at = time.monotonic()
-        stage.strikes = injection.count
-        has_ended = stage.wait(lambda: node.has_ended)
-        stage.expect(has_ended, "the member went on after EIO")
-        if not has_ended:
-            return
+        with contextlib.closing(
+            Injection(pid, self.call, action, stage.directory / "strace")
+        ) as injection:
+            stage.expect(stage.wait(lambda: injection.count > 0), "no call failed")
+            failed_at = time.monotonic()
+            stage.strikes = injection.count
+            stage.wait(lambda: node.has_ended)
         stage.note(f"stopped after {time.monotonic() - failed_at:.2f} s")
-        code = node.wait_exit(processes)
-        stage.expect(code == ExitCode.DISK, f"ended with {code}, not with {ExitCode.DISK}")
-        stage.expect(injection.count == 1, f"{injection.count} calls were injected")
-        stage.wait_writes(20, "at the other members")
-        self._check_silence(stage, node, failed_at)
+        if _has_left_its_disk(stage, node, processes, "after EIO"):
+            stage.expect(injection.count == 1, f"{injection.count} calls were injected")
+            stage.wait_writes(20, "at the other members")
+            self._check_silence(stage, node, failed_at)
 
-    def _check_silence(self, stage: Stage, node: ArenaNode, failed_at: float) -> None:
+    def _check_silence(self, stage: Stage, node: Node, failed_at: float) -> None:
         """Report a violation if the member acknowledged writes sent more than a second after the disk error."""
 
         def is_late(operation: Operation) -> bool:
@@ -151,18 +123,9 @@ class FailingDisk(Fault):
         late = [each for each in list(stage.load.history.operations) if is_late(each)]
         stage.expect(not late, f"{len(late)} writes were acknowledged after the disk had failed")
 
-    def heal(self, stage: Stage) -> None:
-        if self._injection is not None:
-            self._injection.stop()
-        _start_missing(stage)
-
-    def clean_up(self) -> None:
-        if self._injection is not None:
-            self._injection.stop()
-
 
 class SlowDisk(Fault):
-    """Temporarily delays every fdatasync call on a member's log."""
+    """Temporarily delays every sync of one member or of all members."""
 
     row = 11
 
@@ -170,47 +133,29 @@ class SlowDisk(Fault):
         """``role`` is ``leader``, ``follower`` or ``all``."""
         self.role, self.delay_ms = role, delay_ms
         self.name = f"fdatasync + {delay_ms} ms at {'all' if role == 'all' else f'the {role}'}"
-        self._injections: list[Injection] = []
 
     def missing(self) -> str:
-        return strace_missing()
+        return SlowSyncs().missing()
+
+    def equip(self, node: Node) -> None:
+        super().equip(node)
+        node.slow_syncs()
 
     def inject(self, stage: Stage) -> None:
-        nodes = stage.arena.arena_nodes if self.role == "all" else [stage.victim(self.role)]
-        leader, term = stage.arena.leader_and_term()
-        times = stage.load.counters.write_times
-        healthy = len(times) / max(0.1, times[-1] - times[0])
-        for node in nodes:
-            self._injections.append(
-                Injection(
-                    node.actor("wal-0").pid,
-                    "fdatasync",
-                    f"delay_enter={self.delay_ms * 1000}",
-                    stage.directory / f"strace-{node.name}",
-                )
-            )
-        before, began = len(times), time.monotonic()
+        disks = [node.slow_syncs() for node in stage.victims(self.role)]
+        leader, term = stage.cluster.leader_and_term()
+        healthy, calls = stage.load.writes_per_second(1.0), sum(each.calls() for each in disks)
+        for disk in disks:
+            self.resources.callback(disk.delay, disk.delay_ms())
+            disk.delay(disk.delay_ms() + self.delay_ms)
         stage.hold(_SLOW_SECONDS)
-        rate = (len(times) - before) / (time.monotonic() - began)
-        stage.note(f"{rate:.0f} writes/s, {healthy:.0f} before")
-        new_leader, new_term = stage.arena.leader_and_term()
+        stage.strikes = sum(each.calls() for each in disks) - calls
+        stage.note(
+            f"{stage.load.writes_per_second(_SLOW_SECONDS):.0f} writes/s, {healthy:.0f} before"
+        )
+        new_leader, new_term = stage.cluster.leader_and_term()
         stage.note(f"leader {'stays' if new_leader is leader else 'changes'}")
         stage.expect(new_term - term <= 1, f"{new_term - term} elections in {_SLOW_SECONDS:g} s")
 
     def heal(self, stage: Stage) -> None:
-        stage.strikes = sum(each.count for each in self._injections)
         self.clean_up()
-
-    def clean_up(self) -> None:
-        for injection in self._injections:
-            injection.stop()
-
-
-def _start_missing(stage: Stage) -> None:
-    """Restart all stopped members, first reaping any that have exited on their own."""
-    for node in stage.arena.arena_nodes:
-        if node.is_running and node.has_ended:
-            assert node.process is not None
-            node.wait_exit([psutil.Process()][:0])
-        if not node.is_running:
-            node.start()

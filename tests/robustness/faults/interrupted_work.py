@@ -2,25 +2,27 @@
 
 from __future__ import annotations
 
-import contextlib
 import shutil
 from pathlib import Path
 from typing import Final
 
-from tests.integration.cluster import PATIENCE_SECONDS, Node
-from tests.integration.joining import new_node, promote, wait_started, write_joining_config
+from tests.integration.cluster import PATIENCE_SECONDS
+from tests.integration.joining import promote, wait_started
 from tests.integration.stores import store_home
-from tests.robustness.arena import Arena, ArenaSetting
+from tests.rig import faults
+from tests.rig.cluster import Cluster
+from tests.rig.conditions import GrownStore, SlowSyncs
+from tests.rig.damage import overwrite
+from tests.rig.node import Node
 from tests.robustness.faults.fault import Fault, Stage
 from tests.robustness.faults.leader_loss import PATIENT_GATEWAY, LeaderLoss, metric
-from tests.robustness.faults.snapshots import SMALL_SEGMENTS, NeedsSnapshot, events
+from tests.robustness.faults.snapshots import SMALL_SEGMENTS, NeedsSnapshot, events, throttled
 from tests.robustness.faults.stores import all_vote
 from tests.robustness.patient_clients import PatientClients
 from tests.waiting import wait_until
-from zetcd.client import Client, put
-from zetcd.errors import ExitCode, ZetcdError
+from zetcd.client import Client
+from zetcd.errors import ExitCode
 from zetcd.messages.cluster import DefragmentRequest, MemberListRequest, SnapshotReadRequest
-from zetcd.messages.kv import TxnRequest
 
 #: The leases of the locks are shorter than the catch-up, during which the new leader cannot renew them.
 _TTL_SECONDS: Final = 4
@@ -35,12 +37,15 @@ class InterruptedWork(Fault):
 
     row = 24
     slowdown = 5
+    extra = PATIENT_GATEWAY
+    has_many_checkpoints = False
+    has_snapshot_port = False
     work = ""
     #: The member that does the work.
     member: Node
 
     def __init__(self, way: str, *, has_tls: bool = False, size: int = 3, sync_ms: int = 0) -> None:
-        self._way, self._has_tls, self._size, self._sync_ms = way, has_tls, size, sync_ms
+        self._way, self.has_peer_tls, self.size, self._sync_ms = way, has_tls, size, sync_ms
         self.name = (
             f"the leader is {way} during {self.work}"
             + ", with TLS" * has_tls
@@ -48,32 +53,25 @@ class InterruptedWork(Fault):
             + f", with disks of {sync_ms} ms" * (sync_ms != 0)
         )
 
-    def setting(self, directory: Path) -> ArenaSetting:
-        return ArenaSetting(
-            size=self._size,
-            extra=f"{PATIENT_GATEWAY}[wal]\ntest-fdatasync-delay-ms = {self._sync_ms}\n",
-            has_many_checkpoints=False,
-            has_peer_tls=self._has_tls,
-            has_snapshot_port=False,
-            needs_loopback=True,
-        )
+    def parts(self) -> list[faults.Fault]:
+        return super().parts() + [SlowSyncs(self._sync_ms)] * (self._sync_ms != 0)
 
     def inject(self, stage: Stage) -> None:
         self.member = stage.victim("follower")
         wait_until(lambda: all_vote(self.member), "the cluster can lose a member")
         self.set_up(stage)
-        leader, witnesses = stage.arena.leader(), stage.arena.followers()
+        leader, witnesses = stage.cluster.leader(), stage.cluster.followers()
         loss = LeaderLoss(stage, leader, witnesses)
         with loss.observed(_TTL_SECONDS):
             self.begin(stage, loss.clients)
             is_under_way = stage.wait(self.is_under_way)
-            if self.member in stage.arena.nodes and self.member not in (leader, *witnesses):
-                loss.clients.attend(self.member.name, self.member.client_port, self.member.endpoint)
+            if self.member in stage.cluster.nodes and self.member not in (leader, *witnesses):
+                loss.clients.attend(self.member)
             own, leading, _ = wait_until(leader.leadership, f"{leader.name} responds")
             stage.strikes += is_under_way and own == leading
-            if stage.arena.network is not None and self._way == "killed":
+            if self.is_proxied and self._way == "killed":
                 # Otherwise, the sockets' buffers deliver most of the data after their sender has gone.
-                stage.arena.network.link(leader.name, self.member.name).is_cut = True
+                self.proxies.link(leader.name, self.member.name).is_cut = True
             pause = loss.strike(self._way)
         loss.report(f"pause {pause:.2f} s", self.promised(witnesses))
         self.finish(stage)
@@ -99,32 +97,28 @@ class CatchUp(InterruptedWork):
     """A member catches up over slow links, and the next leader can commit nothing until it has done so."""
 
     work = "a catch-up from the log"
-
-    def setting(self, directory: Path) -> ArenaSetting:
-        setting = super().setting(directory)
-        setting.is_proxied = True
-        return setting
+    is_proxied = True
 
     def set_up(self, stage: Stage) -> None:
         self.member.stop()
-        with Client(stage.arena.leader().endpoint, timeout=PATIENCE_SECONDS) as client:
+        with Client(stage.cluster.leader().endpoint, timeout=PATIENCE_SECONDS) as client:
             for number in range(_MISSED_PUTS):
                 client.put(b"bulk/%d" % number, stage.rng.randbytes(_MISSED_PUT_BYTES))
-        for node in stage.arena.running:
-            link = stage.arena.network.link(node.name, self.member.name)
+        for node in stage.cluster.running:
+            link = self.proxies.link(node.name, self.member.name)
             link.bytes_per_second = _BYTES_PER_SECOND
 
     def is_under_way(self) -> bool:
-        with contextlib.suppress(ZetcdError), Client(self.member.endpoint, timeout=2.0) as client:
-            found = client.get_prefix(b"bulk/", serializable=True, count_only=True)
-            return 0 < found.count < _MISSED_PUTS
-        return False
+        found = self.member.attempt(
+            lambda client: client.get_prefix(b"bulk/", serializable=True, count_only=True)
+        )
+        return found is not None and 0 < found.count < _MISSED_PUTS
 
     def promised(self, witnesses: list[Node]) -> list[Node]:
         return [*witnesses, self.member]
 
     def finish(self, stage: Stage) -> None:
-        stage.arena.network.heal()
+        self.proxies.mend()
         stage.expect(not events(self.member, "fetching a snapshot"), "the log did not suffice")
 
 
@@ -132,15 +126,9 @@ class SnapshotTransfer(InterruptedWork, NeedsSnapshot):
     """A member fetches a snapshot, and the next leader can commit nothing until it has sent its own."""
 
     work = "a snapshot transfer"
-
-    def setting(self, directory: Path) -> ArenaSetting:
-        assert not self._sync_ms, "releasing the log would take minutes on slow disks"
-        setting = super().setting(directory)
-        setting.extra = SMALL_SEGMENTS.replace("[gateway]\n", PATIENT_GATEWAY)
-        setting.snapshot = f"chunk-bytes = 16384\nsend-bytes-per-second = {_BYTES_PER_SECOND}\n"
-        setting.snapshot += "checkpoints-kept = 1\n"
-        setting.has_many_checkpoints = True
-        return setting
+    extra = SMALL_SEGMENTS.replace("[gateway]\n", PATIENT_GATEWAY)
+    snapshot = throttled(_BYTES_PER_SECOND, keeps_one=True)
+    has_many_checkpoints = True
 
     def set_up(self, stage: Stage) -> None:
         self.member.stop()
@@ -160,19 +148,22 @@ class LearnerJoin(SnapshotTransfer):
 
     work = "a learner's join"
     spared = (MemberListRequest,)
-    _learner: Node | None = None
 
     def set_up(self, stage: Stage) -> None:
-        self.member = self._learner = new_node(stage.arena, "learner")
-        self.release_logs(stage, self.member)
-        with Client(stage.arena.endpoints, timeout=PATIENCE_SECONDS) as client:
-            added = client.member_add((self.member.peer_url,), is_learner=True)
-        extra = f"{stage.arena.setting.extra}[snapshot]\n{stage.arena.setting.snapshot}"
-        write_joining_config(self.member, added.members, extra=extra)
+        self.release_logs(stage, None)
+        cluster = stage.cluster
+        with Client(cluster.endpoints, timeout=PATIENCE_SECONDS) as client:
+            learner = self.member = cluster.new_node()
+            learner.write_config(
+                cluster.initial_cluster, f'initial-cluster-state = "existing"\n{self.extra}'
+            )
+            cluster.nodes.remove(learner)
+            self.resources.callback(learner.close)
+            client.member_add((learner.peer_url,), is_learner=True)
 
     def finish(self, stage: Stage) -> None:
         super().finish(stage)
-        with Client(stage.arena.endpoints, timeout=PATIENCE_SECONDS) as client:
+        with Client(stage.cluster.endpoints, timeout=PATIENCE_SECONDS) as client:
             joined = wait_started(client, self.member)
             promote(client, joined)
             wait_until(self.member.is_serving, "the new voter serves")
@@ -180,10 +171,6 @@ class LearnerJoin(SnapshotTransfer):
             client.member_remove(joined.id)
         code = self.member.wait_exit(processes)
         stage.expect(code == ExitCode.REMOVED, f"the removed member ended with {code}")
-
-    def clean_up(self) -> None:
-        if self._learner is not None and self._learner.is_running:
-            self._learner.kill()
 
 
 class StoreRepair(SnapshotTransfer):
@@ -197,7 +184,7 @@ class StoreRepair(SnapshotTransfer):
         stage.forgetful.add(self.member.name)
         shutil.rmtree(store_home(self.member.config))
         for path in Path(self.member.config.snapshot_dir()).glob("*.checkpoint"):
-            _damage(path, 100)
+            overwrite(path, 100, b"damaged")
 
 
 class LogRepair(InterruptedWork):
@@ -208,19 +195,13 @@ class LogRepair(InterruptedWork):
     def set_up(self, stage: Stage) -> None:
         self.member.stop()
         stage.forgetful.add(self.member.name)
-        _damage(max(Path(self.member.config.wal_dir).glob("*.wal")), 20)
+        overwrite(max(Path(self.member.config.wal_dir).glob("*.wal")), 20, b"damaged")
 
     def is_under_way(self) -> bool:
         return events(self.member, "damage found") > events(self.member, "damage repaired")
 
     def finish(self, stage: Stage) -> None:
         stage.expect(stage.wait(lambda: not self.is_under_way()), "the log was not repaired")
-
-
-def _damage(path: Path, offset: int) -> None:
-    with path.open("r+b") as file:
-        file.seek(offset)
-        file.write(b"damaged")
 
 
 class Defragmentation(InterruptedWork):
@@ -230,14 +211,11 @@ class Defragmentation(InterruptedWork):
     # Each defragmentation makes a client's snapshot start over.
     spared = (SnapshotReadRequest, DefragmentRequest)
 
-    def prepare(self, arena: Arena) -> None:
-        with Client(arena.endpoints, timeout=PATIENCE_SECONDS) as client:
-            for number in range(200):
-                puts = tuple(put(b"bulk/%d/%d" % (number, each)) for each in range(100))
-                client.call_any(TxnRequest(success=puts))
+    def prepare(self, cluster: Cluster) -> None:
+        GrownStore(keys=20_000, value_bytes=0).prepare(cluster)
 
     def begin(self, stage: Stage, clients: PatientClients) -> None:
-        for name in stage.arena.members:
+        for name in stage.load.members:
             clients.keep_busy(name, DefragmentRequest())
 
     def is_under_way(self) -> bool:

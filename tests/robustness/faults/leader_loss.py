@@ -3,20 +3,14 @@
 from __future__ import annotations
 
 import contextlib
-import signal
 import time
 from collections.abc import Iterator, Sequence
-from pathlib import Path
 from typing import Final
 
-import psutil
-
-from tests.compatibility import released
-from tests.compatibility.record import RELEASES
-from tests.environment import CURRENT_BUILD
-from tests.integration.cluster import Node
 from tests.integration.monitoring import metrics
-from tests.robustness.arena import ArenaSetting
+from tests.rig.events import absent
+from tests.rig.node import Node
+from tests.rig.systems import TREE
 from tests.robustness.faults.fault import Fault, Stage
 from tests.robustness.faults.stores import all_vote
 from tests.robustness.patient_clients import CALL_SECONDS_MAX, PatientClients
@@ -43,30 +37,30 @@ class LeaderLoss:
     @contextlib.contextmanager
     def observed(self, ttl: int) -> Iterator[None]:
         """Run the clients during a block that calls `strike`, and then check their locks and counters."""
-        arena, clients = self._stage.arena, self.clients
+        cluster, clients = self._stage.cluster, self.clients
         with contextlib.closing(clients):
-            for node in arena.running:
-                clients.attend(node.name, node.client_port, node.endpoint)
+            for node in cluster.running:
+                clients.attend(node)
             for node in self._witnesses:
                 clients.hold_locks(node.name, ttl)
             self._wait_writes(self._witnesses)
             before = _repeated_writes(self._witnesses)
             yield
-            self._wait_writes(arena.nodes)
+            self._wait_writes(cluster.nodes)
             self._stage.complaints += clients.finish(self._witnesses[0].name)
             self.repeated = _repeated_writes(self._witnesses) - before
 
     def strike(self, way: str) -> float:
         """Take the leader away until the witnesses accept writes again, and return how long the writes paused."""
         self._lost_at = time.monotonic()
-        with _absent(self._leader, way):
+        with absent(self._leader, "frozen" if way == "paused" else way):
             self._wait_writes(self._witnesses)
             names = [each.name for each in self._witnesses]
             return self.clients.longest_pause(names, self._lost_at)
 
     def report(self, text: str, promised: Sequence[Node]) -> None:
         """Note the cost, and record a violation if a call has failed at one of the members in ``promised``."""
-        others = [each.name for each in self._stage.arena.nodes if each is not self._leader]
+        others = [each.name for each in self._stage.cluster.nodes if each is not self._leader]
         failed = self.clients.failures(others, self._lost_at)
         self._stage.note(f"{text}, {self.repeated} writes repeated, {len(failed)} calls failed")
         broken = self.clients.failures([each.name for each in promised], self._lost_at)
@@ -76,30 +70,6 @@ class LeaderLoss:
     def _wait_writes(self, nodes: Sequence[Node]) -> None:
         names, since = [each.name for each in nodes], time.monotonic()
         wait_until(lambda: self.clients.have_written(names, since), f"{names} accept writes")
-
-
-@contextlib.contextmanager
-def _absent(node: Node, way: str) -> Iterator[None]:
-    processes = node.processes()
-    if way == "paused":
-        _signal(processes, signal.SIGSTOP)
-        try:
-            yield
-        finally:
-            _signal(processes, signal.SIGCONT)
-        return
-    if way == "killed":
-        node.kill()
-    else:
-        assert node.stop() == 0, f"{node.name} did not stop cleanly"
-    yield
-    node.start()
-
-
-def _signal(processes: Sequence[psutil.Process], number: signal.Signals) -> None:
-    for process in processes:
-        with contextlib.suppress(psutil.NoSuchProcess):
-            process.send_signal(number)
 
 
 def metric(node: Node, name: str) -> int:
@@ -112,46 +82,74 @@ def _repeated_writes(nodes: Sequence[Node]) -> int:
     return sum(metric(each, "zetcd_gateway_repeated_writes_total") for each in nodes)
 
 
-class MixedLeaders(Fault):
-    """Kills and pauses leaders of both releases, in a cluster whose first member does not bind proposals to terms."""
+class _Mixed(Fault):
+    """Base class for faults in a cluster whose first member runs an earlier release."""
 
     row = 23
-    name = f"leaders of {_UNBOUND_RELEASE} and of this release are killed and paused"
     slowdown = 3
 
-    def missing(self) -> str:
-        revision = RELEASES[_UNBOUND_RELEASE]
-        is_here = released.is_in_history(revision)
-        return "" if is_here else f"{revision} is not in this clone's history"
+    def equip(self, node: Node) -> None:
+        super().equip(node)
+        if node.number:
+            node.system = TREE
 
-    def setting(self, directory: Path) -> ArenaSetting:
-        return ArenaSetting(
-            extra=PATIENT_GATEWAY,
-            has_many_checkpoints=False,
-            environment=released.environment_of(_UNBOUND_RELEASE),
-            prefixes={1: CURRENT_BUILD, 2: CURRENT_BUILD},
-            needs_loopback=True,
-        )
+
+class MixedResets(_Mixed):
+    """Lets each member lead in turn, resets the links of every member, and then kills the leader."""
+
+    #: The last release whose followers ignore a closed connection.
+    release = "0.9.0"
+    name = f"links are reset and leaders killed among {release} and this release"
+    is_proxied = True
 
     def inject(self, stage: Stage) -> None:
-        old, first, second = stage.arena.nodes
-        assert [_is_old(each) for each in stage.arena.nodes] == [True, False, False]
+        for node in stage.cluster.nodes:
+            self._strike(stage, node)
+
+    def _strike(self, stage: Stage, leader: Node) -> None:
+        cluster = stage.cluster
+        wait_until(lambda: all_vote(leader), "the cluster can lose a member")
+        for node, seconds in zip(cluster.nodes, (0.3, 0.8, 0.5), strict=True):
+            cluster.move_leader(leader)
+            for link in self.proxies.around(node.name):
+                link.close = 1.0
+            stage.hold(seconds)
+            self.proxies.mend()
+            stage.wait_writes(1, "after the reset")
+        cluster.move_leader(leader)
+        with absent(leader, "killed"):
+            stage.wait_writes(1, "without the leader")
+        cluster.wait_serving()
+        stage.strikes += 1
+
+
+class MixedLeaders(_Mixed):
+    """Kills and pauses leaders of both releases, in a cluster whose first member does not bind proposals to terms."""
+
+    release = _UNBOUND_RELEASE
+    name = f"leaders of {release} and of this release are killed and paused"
+    extra = PATIENT_GATEWAY
+    has_many_checkpoints = False
+
+    def inject(self, stage: Stage) -> None:
+        old, first, second = stage.cluster.nodes
+        assert [_is_old(each) for each in stage.cluster.nodes] == [True, False, False]
         steps = ((first, "killed"), (old, "paused"), (second, "paused"), (old, "killed"))
         repeated = sum(self._lose(stage, leader, way) for leader, way in steps)
         stage.expect(repeated > 0, "no write was proposed again")
 
     def _lose(self, stage: Stage, target: Node, way: str) -> int:
         """Make ``target`` the leader, take it away, and return the number of repeated writes."""
-        arena = stage.arena
+        cluster = stage.cluster
         wait_until(lambda: all_vote(target), "the cluster can lose a member")
-        arena.move_leader(target)
-        leader, term = arena.leader_and_term()
-        others = [each for each in arena.nodes if each is not leader]
+        cluster.move_leader(target)
+        leader, term = cluster.leader_and_term()
+        others = [each for each in cluster.nodes if each is not leader]
         loss = LeaderLoss(stage, leader, others)
         with loss.observed(ttl=10):
             pause = loss.strike(way)
         stage.strikes += 1
-        successor, last_term = arena.leader_and_term()
+        successor, last_term = cluster.leader_and_term()
         # In a further election, which a busy machine can cause, a leader of the earlier release may have been lost.
         is_promised = not _is_old(leader) and last_term == term + 1
         loss.report(

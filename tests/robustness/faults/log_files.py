@@ -17,7 +17,8 @@ from typing import Final
 
 import lmdb
 
-from tests.robustness.arena import ArenaNode, ArenaSetting
+from tests.rig.damage import flip_bit
+from tests.rig.node import Node
 from tests.robustness.checkers.hygiene import SECRET
 from tests.robustness.checkers.replay import check_replay
 from tests.robustness.faults.fault import Fault, Stage
@@ -31,8 +32,6 @@ from zetcd.runtime.files.log_scan import BatchFound, LogScan, SegmentBegin, Segm
 from zetcd.runtime.files.log_storage import LogOptions, open_log
 from zetcd.runtime.lmdb.backend import LmdbBackend
 
-#: A segment of this size is quick to read, yet large enough for all of a round's writes.
-_SEGMENTS: Final = "[wal]\nsegment-bytes = 4194304\n"
 _TAIL_BYTES: Final = 64 * 1024
 #: The number of positions to try for each type of damage. The log's own tests cover every byte and bit.
 _CUTS: Final = 120
@@ -59,7 +58,6 @@ class _LogCopy:
         self._directory = directory
         self._options = LogOptions(config.cluster_id(), config.member_id())
         self.batches: list[_Batch] = []
-        self._entries: tuple[LogEntry, ...] = ()
         name = ""
         for event in LogScan(OSFileSystem(), str(directory)).events():
             if isinstance(event, SegmentBegin):
@@ -72,17 +70,13 @@ class _LogCopy:
             elif isinstance(event, SegmentEnd):
                 assert event.header.name == name
         self._path = directory / name
-        self._original = self._path.read_bytes()
+        self.content = self._path.read_bytes()
         self._entries = self.recover()
 
     @property
     def end(self) -> int:
         """The end offset of the last batch."""
         return self.batches[-1].end
-
-    @property
-    def content(self) -> bytes:
-        return self._original
 
     def recover(self) -> tuple[LogEntry, ...]:
         """Recover the log as a member would, and return all of its entries.
@@ -111,15 +105,11 @@ class _LogCopy:
 class _LogFault(Fault):
     """Base class for faults that damage log files."""
 
-    def setting(self, directory: Path) -> ArenaSetting:
-        return ArenaSetting(extra=_SEGMENTS)
-
-    def inject(self, stage: Stage) -> None:
-        """Just let the workload run. The files are damaged after the cluster has stopped."""
-        stage.hold(1.0)
+    #: A segment of this size is quick to read, yet large enough for all of a round's writes.
+    extra = "[wal]\nsegment-bytes = 4194304\n"
 
     def after_stop(self, stage: Stage) -> None:
-        node = stage.rng.choice(stage.arena.arena_nodes)
+        node = stage.rng.choice(stage.cluster.nodes)
         # Use an in-memory file system, because each of the hundreds of recoveries performs a sync.
         memory = Path("/dev/shm")
         with tempfile.TemporaryDirectory(dir=memory if memory.is_dir() else None) as directory:
@@ -207,9 +197,7 @@ class FlippedBits(_LogFault):
 
     row = 15
     name = "log: flipped bits"
-
-    def __init__(self) -> None:
-        self.expected_log = ("WalCorruption", "CORRUPTION", "damage found", "Traceback (most")
+    expected_log = ("WalCorruption", "CORRUPTION", "damage found", "Traceback (most")
 
     def damage(self, copy: _LogCopy, stage: Stage) -> Iterator[str]:
         low, high = SEGMENT_HEADER_BYTES, copy.end
@@ -226,21 +214,19 @@ class FlippedBits(_LogFault):
 
     def after_stop(self, stage: Stage) -> None:
         super().after_stop(stage)
-        node = stage.rng.choice(stage.arena.arena_nodes)
+        node = stage.rng.choice(stage.cluster.nodes)
         self._start_damaged(stage, node)
 
-    def _start_damaged(self, stage: Stage, node: ArenaNode) -> None:
+    def _start_damaged(self, stage: Stage, node: Node) -> None:
         """Check that a real member repairs its damaged log automatically."""
         path = min(Path(node.config.wal_dir).glob("*.wal"))
-        content = path.read_bytes()
         position = stage.rng.randrange(SEGMENT_HEADER_BYTES, SEGMENT_HEADER_BYTES + 2000)
-        path.write_bytes(_flipped(content, position, 3))
-        for each in stage.arena.nodes:
-            each.start()
+        flip_bit(path, position, 3)
+        stage.cluster.start_missing()
         stage.expect(
             stage.wait(lambda: "damage repaired" in node.log()), "the log was not repaired"
         )
-        stage.arena.wait_serving()
+        stage.cluster.wait_serving()
 
 
 def _flipped(content: bytes, position: int, bit: int) -> bytes:
@@ -255,12 +241,8 @@ class FlippedStoreBits(Fault):
     row = 15
     name = "store: flipped bits"
 
-    def inject(self, stage: Stage) -> None:
-        """Just let the workload run. The files are damaged after the cluster has stopped."""
-        stage.hold(1.0)
-
     def after_stop(self, stage: Stage) -> None:
-        node = stage.rng.choice(stage.arena.arena_nodes)
+        node = stage.rng.choice(stage.cluster.nodes)
         path = Path(node.config.store_dir()) / "data.mdb"
         content = path.read_bytes()
         right = _hash_of_store(node.config)

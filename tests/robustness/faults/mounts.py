@@ -12,25 +12,18 @@ def _run(*command: str) -> None:
     subprocess.run(command, check=True, capture_output=True)
 
 
-class Mount:
-    """A mounted file system. `close` unmounts it even if it is still in use."""
-
-    def __init__(self, path: Path) -> None:
-        self.path = path
-        path.mkdir(parents=True)
-
-    def close(self) -> None:
-        """Unmount the file system."""
-        if os.path.ismount(self.path):
-            _run("umount", "--lazy", str(self.path))
-
-
-class Tmpfs(Mount):
+class Tmpfs:
     """An in-memory file system of a given size."""
 
     def __init__(self, path: Path, size_bytes: int) -> None:
-        super().__init__(path)
+        self.path = path
+        path.mkdir(parents=True)
         _run("mount", "-t", "tmpfs", "-o", f"size={size_bytes},mode=0700", "tmpfs", str(path))
+
+    def close(self) -> None:
+        """Unmount the file system, even if it is still in use."""
+        if os.path.ismount(self.path):
+            _run("umount", "--lazy", str(self.path))
 
 
 def mount_missing() -> str:

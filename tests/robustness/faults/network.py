@@ -7,14 +7,10 @@ from __future__ import annotations
 
 import time
 from collections.abc import Iterable
-from pathlib import Path
 from typing import Final
 
-from tests.robustness.arena import ArenaSetting
+from tests.rig.proxy import Link
 from tests.robustness.faults.fault import Fault, Stage
-from tests.robustness.proxy import Link, Network
-from zetcd.client import Client
-from zetcd.errors import ZetcdError
 
 #: The duration of a partition in seconds, long enough to span several election timeouts.
 _CUT_SECONDS: Final = 5.0
@@ -31,19 +27,13 @@ _ELECTIONS_MAX: Final = 2
 class _NetworkFault(Fault):
     """Base class for network faults. Members communicate through proxies, whose links can be healed instantly."""
 
-    def setting(self, directory: Path) -> ArenaSetting:
-        return ArenaSetting(is_proxied=True)
-
-    def network(self, stage: Stage) -> Network:
-        assert stage.arena.network is not None
-        return stage.arena.network
+    is_proxied = True
 
     def heal(self, stage: Stage) -> None:
-        network = self.network(stage)
-        stage.strikes = network.hurt
-        passed = sum(link.passed for link in network.links())
-        stage.note(f"{network.hurt} messages hurt, {passed} passed")
-        network.heal()
+        stage.strikes = self.proxies.hurt
+        passed = sum(link.passed for link in self.proxies.links())
+        stage.note(f"{stage.strikes} messages hurt, {passed} passed")
+        self.proxies.mend()
 
 
 class Partition(_NetworkFault):
@@ -61,46 +51,37 @@ class Partition(_NetworkFault):
         self._term = 0
 
     def inject(self, stage: Stage) -> None:
-        leader = stage.arena.arena_leader()
-        followers = [node.name for node in stage.arena.arena_followers()]
-        network = self.network(stage)
-        _cut(self._links(network, leader.name, followers))
+        leader = stage.cluster.leader()
+        followers = [node.name for node in stage.cluster.followers()]
+        for link in self._links(leader.name, followers):
+            link.is_cut = True
         began = time.monotonic()
         if self.shape == "leader alone":
             resumed = stage.wait_writes(1, "at the majority")
             stage.note(f"majority writes after {resumed:.2f} s")
-            self._is_refused(stage, leader.endpoint)
+            stage.hold(1.0)
+            is_refused = leader.attempt(lambda client: client.get(b"health"), 1.0) is None
+            stage.expect(is_refused, "a member without a majority answered a linearizable read")
         stage.hold(max(0.0, _CUT_SECONDS - (time.monotonic() - began)))
-        self._term = stage.arena.highest_term()
+        self._term = stage.cluster.highest_term()
 
     def heal(self, stage: Stage) -> None:
         super().heal(stage)
         stage.hold(2.0)
-        elections = stage.arena.highest_term() - self._term
+        elections = stage.cluster.highest_term() - self._term
         stage.note(f"{elections} elections after the cut")
         stage.expect(elections <= _ELECTIONS_MAX, f"{elections} elections after the cut had healed")
 
-    def _links(self, network: Network, leader: str, followers: list[str]) -> Iterable[Link]:
+    def _links(self, leader: str, followers: list[str]) -> Iterable[Link]:
         if self.shape == "leader alone":
-            return list(network.around(leader))
+            return self.proxies.around(leader)
         if self.shape == "leader is not heard":
-            return [network.link(leader, each) for each in followers]
+            return [self.proxies.link(leader, each) for each in followers]
         if self.shape == "leader hears nothing":
-            return [network.link(each, leader) for each in followers]
+            return [self.proxies.link(each, leader) for each in followers]
         assert self.shape == "bridge", self.shape
         # Cut only the link between the leader and one follower. The other follower can still reach both of them.
-        return network.both(leader, followers[1])
-
-    def _is_refused(self, stage: Stage, endpoint: str) -> None:
-        """Check that a leader without a quorum never serves a linearizable read."""
-        stage.hold(1.0)
-        is_refused = False
-        with Client(endpoint, timeout=1.0) as client:
-            try:
-                client.get(b"health")
-            except ZetcdError:
-                is_refused = True
-        stage.expect(is_refused, "a member without a majority answered a linearizable read")
+        return self.proxies.both(leader, followers[1])
 
 
 class Flapping(_NetworkFault):
@@ -110,19 +91,12 @@ class Flapping(_NetworkFault):
     name = f"partition: leader flaps {_FLAPS} x {_FLAP_SECONDS * 1000:.0f} ms"
 
     def inject(self, stage: Stage) -> None:
-        network = self.network(stage)
-        leader = stage.arena.arena_leader().name
+        leader = stage.cluster.leader().name
         for _ in range(_FLAPS):
-            _cut(network.around(leader))
+            self.proxies.isolate(leader)
             stage.hold(_FLAP_SECONDS)
-            for link in network.around(leader):
-                link.is_cut = False
+            self.proxies.mend()
             stage.hold(_FLAP_SECONDS)
-
-
-def _cut(links: Iterable[Link]) -> None:
-    for link in links:
-        link.is_cut = True
 
 
 class BadNetwork(_NetworkFault):
@@ -130,35 +104,15 @@ class BadNetwork(_NetworkFault):
 
     row = 7
 
-    def __init__(
-        self,
-        what: str,
-        *,
-        drop: float = 0.0,
-        duplicate: float = 0.0,
-        reorder: float = 0.0,
-        close: float = 0.0,
-        delay: float = 0.0,
-        delay_spread: float = 0.0,
-        bytes_per_second: float = 0.0,
-    ) -> None:
+    def __init__(self, what: str, **settings: float) -> None:
+        """``settings`` are fields of `Link`."""
         self.name = f"network: {what}"
-        self._link = Link(
-            drop=drop,
-            duplicate=duplicate,
-            reorder=reorder,
-            close=close,
-            delay=delay,
-            delay_spread=delay_spread,
-            bytes_per_second=bytes_per_second,
-        )
+        self._settings = settings
 
     def inject(self, stage: Stage) -> None:
-        for link in self.network(stage).links():
-            link.drop, link.duplicate = self._link.drop, self._link.duplicate
-            link.reorder, link.close = self._link.reorder, self._link.close
-            link.delay, link.delay_spread = self._link.delay, self._link.delay_spread
-            link.bytes_per_second = self._link.bytes_per_second
+        for link in self.proxies.links():
+            for name, value in self._settings.items():
+                setattr(link, name, value)
         before = len(stage.load.counters.write_times)
         stage.hold(_BAD_SECONDS)
         rate = (len(stage.load.counters.write_times) - before) / _BAD_SECONDS

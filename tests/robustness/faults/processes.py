@@ -3,24 +3,25 @@
 from __future__ import annotations
 
 import contextlib
-import os
-import signal
-import threading
 import time
-from pathlib import Path
 from typing import Final
 
 import lmdb
 import psutil
 
+from tests.integration.signals import stopped
 from tests.integration.stores import store_home, store_to_open
-from tests.robustness.arena import ArenaNode, ArenaSetting
-from tests.robustness.faults.fault import RECOVERY_SECONDS_MAX, Fault, Stage
+from tests.rig.background import Background
+from tests.rig.node import Node
+from tests.robustness.faults.fault import (
+    MANY_RESTARTS,
+    RECOVERY_SECONDS_MAX,
+    Fault,
+    Stage,
+)
 from zetcd.client import Client
 from zetcd.errors import ZetcdError
 
-#: Raise the restart limit. Otherwise, killing actors repeatedly would make the member shut down.
-_PATIENT: Final = "[supervisor]\nrestarts-max = 100\n"
 #: How long an actor may be unresponsive before the supervisor replaces it, plus a margin for detection, in seconds.
 _SILENT_SECONDS: Final = 5.0
 #: The maximum amount by which the store may grow while a reader is suspended.
@@ -33,99 +34,56 @@ class KillActor(Fault):
     """Sends SIGKILL to one actor on the leader or on a follower."""
 
     row = 1
+    extra = MANY_RESTARTS
 
     def __init__(self, actor: str, role: str) -> None:
         self.actor, self.role = actor, role
         self.name = f"kill -9 {actor} of the {role}"
-
-    def setting(self, directory: Path) -> ArenaSetting:
-        return ArenaSetting(extra=_PATIENT)
 
     def inject(self, stage: Stage) -> None:
         node = stage.victim(self.role)
         began = time.monotonic()
         pid = node.kill_actor(self.actor)
         stage.strikes += 1
-
-        def is_back() -> bool:
-            actor = node.actor(self.actor)
-            return actor.pid not in (0, pid) and actor.state == "ready"
-
-        is_done = stage.wait(is_back)
-        stage.expect(is_done, f"{self.actor} of {node.name} did not come back")
+        node.wait_actor_back(self.actor, pid)
         stage.note(f"back after {time.monotonic() - began:.2f} s")
         stage.hold(0.5)
         if self.role == "follower":
             stage.expect_others_unharmed(node, began)
 
 
-class KillMember(Fault):
-    """Kills one member or all members at once with SIGKILL, then restarts them."""
+class KillAll(Fault):
+    """Kills all members at once."""
 
     row = 2
-
-    def __init__(self, who: str) -> None:
-        self.who = who
-        self.name = f"kill -9 {'all members' if who == 'all' else f'the {who}'}"
+    name = "kill -9 all members"
 
     def inject(self, stage: Stage) -> None:
-        began = time.monotonic()
-        if self.who == "all":
-            stage.arena.kill_all()
-            stage.strikes += len(stage.arena.nodes)
-            return
-        stage.victim(self.who).kill()
-        stage.strikes += 1
-        stage.wait_writes(1, "without the member")
-        stage.note(f"writes resumed after {time.monotonic() - began:.2f} s")
-        stage.hold(1.0)
-
-    def heal(self, stage: Stage) -> None:
-        for node in stage.arena.nodes:
-            if not node.is_running:
-                node.start()
+        stage.cluster.kill_all()
+        stage.strikes += len(stage.cluster.nodes)
 
 
 class StopActor(Fault):
     """Suspends one actor with SIGSTOP and resumes it with SIGCONT after a given time."""
 
     row = 3
+    extra = MANY_RESTARTS
 
     def __init__(self, actor: str, role: str, seconds: float) -> None:
         self.actor, self.role, self.seconds = actor, role, seconds
         self.name = f"SIGSTOP {actor} of the {role}, {seconds:g} s"
 
-    def setting(self, directory: Path) -> ArenaSetting:
-        return ArenaSetting(extra=_PATIENT)
-
     def inject(self, stage: Stage) -> None:
         node = stage.victim(self.role)
         pid, began = node.actor(self.actor).pid, time.monotonic()
-        os.kill(pid, signal.SIGSTOP)
-        try:
-            stage.strikes += _is_stopped(stage, pid)
+        with stopped(pid):
+            stage.strikes += 1
             stage.hold(self.seconds)
-        finally:
-            _continue(pid)
         if self.role == "follower":
             stage.expect_others_unharmed(node, began)
         if self.seconds > 2 * _SILENT_SECONDS - 1 and self.actor != "wal-0":
             is_new = stage.wait(lambda: node.actor(self.actor).pid not in (0, pid))
             stage.expect(is_new, f"{self.actor}, silent for {self.seconds:g} s, was not replaced")
-
-
-def _is_stopped(stage: Stage, pid: int) -> bool:
-    """Return whether a process has actually stopped after being sent SIGSTOP."""
-    process = psutil.Process(pid)
-    return stage.wait(lambda: process.status() == psutil.STATUS_STOPPED, 1.0)
-
-
-def _continue(pid: int) -> None:
-    """Resume a process if it still exists."""
-    try:
-        os.kill(pid, signal.SIGCONT)
-    except ProcessLookupError:
-        return
 
 
 class StopReader(Fault):
@@ -136,13 +94,11 @@ class StopReader(Fault):
     """
 
     row = 4
+    extra = MANY_RESTARTS
 
     def __init__(self, actor: str) -> None:
         self.actor = actor
         self.name = f"SIGSTOP {actor} within a read transaction"
-
-    def setting(self, directory: Path) -> ArenaSetting:
-        return ArenaSetting(extra=_PATIENT)
 
     def inject(self, stage: Stage) -> None:
         node = stage.victim("leader")
@@ -170,44 +126,36 @@ class StopReader(Fault):
         stage.note(f"then by {later / 1e6:.1f} MB")
 
 
-class _Readers:
+class _Readers(Background):
     """Threads that repeatedly read the entire store, so that the gateway is usually inside a transaction."""
 
     def __init__(self, endpoint: str) -> None:
+        super().__init__(_READERS)
         self._endpoint = endpoint
-        self._is_over = threading.Event()
-        self._threads = [threading.Thread(target=self._read) for _ in range(_READERS)]
 
-    def __enter__(self) -> None:
-        for thread in self._threads:
-            thread.start()
-
-    def __exit__(self, *error: object) -> None:
-        self._is_over.set()
-        for thread in self._threads:
-            thread.join()
-
-    def _read(self) -> None:
+    def work(self, _thread: int) -> None:
         with Client(self._endpoint, timeout=1.0) as client:
-            while not self._is_over.is_set():
+            while self.continues():
                 # Errors are expected, because the gateway is deliberately suspended and then replaced.
                 with contextlib.suppress(ZetcdError):
                     client.get_prefix(b"", serializable=True)
 
 
-def _stop_in_transaction(stage: Stage, node: ArenaNode, pid: int) -> bool:
+def _stop_in_transaction(stage: Stage, node: Node, pid: int) -> bool:
     """Repeatedly suspend and resume a process until it is caught inside a transaction."""
     deadline = time.monotonic() + RECOVERY_SECONDS_MAX
+    process = psutil.Process(pid)
     while time.monotonic() < deadline:
-        os.kill(pid, signal.SIGSTOP)
-        if _is_stopped(stage, pid) and pid in _pids_in_transaction(node):
+        process.suspend()
+        is_stopped = stage.wait(lambda: process.status() == psutil.STATUS_STOPPED, 1.0)
+        if is_stopped and pid in _pids_in_transaction(node):
             return True
-        os.kill(pid, signal.SIGCONT)
+        process.resume()
         time.sleep(stage.rng.uniform(0.001, 0.02))
     return False
 
 
-def _pids_in_transaction(node: ArenaNode) -> set[int]:
+def _pids_in_transaction(node: Node) -> set[int]:
     """Return the PIDs of the processes that have a read transaction open on a node's store."""
     environment = lmdb.open(str(store_to_open(node.config)), readonly=True, max_dbs=16, lock=True)
     try:

@@ -5,22 +5,20 @@ from __future__ import annotations
 import contextlib
 import re
 import ssl
-import subprocess
 import sys
 import time
 import urllib.request
-from pathlib import Path
 from typing import Final
 
-import psutil
-
+from bench.systems.member import MemberProcess
 from tests import crashes
 from tests.ports import free_ports
-from tests.robustness.arena import Arena, ArenaNode, ArenaSetting
+from tests.rig.cluster import Cluster
+from tests.rig.node import Node
 from tests.robustness.faults import kernel_limits
 from tests.robustness.faults.fault import Stage
 from tests.robustness.faults.leader_loss import PATIENT_GATEWAY
-from tests.robustness.faults.snapshots import SMALL_SEGMENTS, NeedsSnapshot, events
+from tests.robustness.faults.snapshots import SMALL_SEGMENTS, NeedsSnapshot, events, throttled
 from tests.robustness.patient_clients import PatientClients
 from tests.waiting import wait_until
 from zetcd.client import Client
@@ -42,6 +40,7 @@ _FINAL_CODES: Final = (
     *(ExitCode.CORRUPTION, ExitCode.DATA_DIR, ExitCode.REMOVED),
 )
 _DAMAGE: Final = re.compile(r".*(?:damage found|is damaged|repairing).*")
+_SMALL_SEGMENTS: Final = SMALL_SEGMENTS.replace("[gateway]\n", PATIENT_GATEWAY)
 #: Grows the log, but not the store.
 _PADDING: Final = TxnRequest(failure=(PutRequest(b"bulk/never", bytes(3000)),))
 
@@ -55,42 +54,36 @@ class Shortage(NeedsSnapshot):
     work = "serves"
     #: The resources whose lack must fail no call and end no process.
     harmless: tuple[str, ...] = ("threads", "descriptors")
-    has_small_segments = False
+    extra = PATIENT_GATEWAY
     has_many_checkpoints = False
-    member: ArenaNode
+    has_snapshot_port = False
+    has_peer_tls = True
+    member: Node
 
     def __init__(self, resource: str) -> None:
         self.name = f"shortage: no {resource} while a member {self.work}"
         self._resource = resource
-        self._archiver: subprocess.Popen[bytes] | None = None
-        self._metrics_url = ""
         if resource not in self.harmless:
             self.expected_log = ("Traceback (most recent", "MemoryError")
 
     def missing(self) -> str:
         return kernel_limits.threads_missing() if self._resource == "threads" else ""
 
-    def setting(self, directory: Path) -> ArenaSetting:
-        # The workload's clients have no TLS, so this listener makes the gateway follow its certificates.
-        self._metrics_url = f"https://127.0.0.1:{free_ports(1)[0]}"
-        sizes = SMALL_SEGMENTS if self.has_small_segments else "[gateway]\n"
-        own = f'listen-metrics-urls = ["{self._metrics_url}"]\n'
-        return ArenaSetting(
-            extra=sizes.replace("[gateway]\n", PATIENT_GATEWAY),
-            extra_of={0: own + "client-transport-security.auto-tls = true\n"},
-            has_many_checkpoints=self.has_many_checkpoints,
-            has_peer_tls=True,
-            has_snapshot_port=False,
-            needs_loopback=True,
-        )
+    def equip(self, node: Node) -> None:
+        super().equip(node)
+        if node.number == 0:
+            # The workload's clients have no TLS, so this listener makes the gateway follow its certificates.
+            self._metrics_url = f"https://{node.host}:{free_ports(1)[0]}"
+            node.parameters += f'listen-metrics-urls = ["{self._metrics_url}"]\n'
+            node.parameters += "client-transport-security.auto-tls = true\n"
 
-    def prepare(self, arena: Arena) -> None:
-        member = self.member = arena.arena_nodes[0]
+    def prepare(self, cluster: Cluster) -> None:
+        member = self.member = cluster.nodes[0]
         archive = member.directory / "archive"
         archive.mkdir()
         command = ["-m", "zetcd", "backup", "run", member.config_path, "--to", archive]
-        with (member.directory / "archiver.log").open("wb") as log:
-            self._archiver = subprocess.Popen([sys.executable, *command], stdout=log, stderr=log)
+        log = member.directory / "archiver.log"
+        self.resources.enter_context(MemberProcess([sys.executable, *command], log))
         member.wait_settled()
         wait_until(lambda: (status := member.status()) and status.archive, "the archiver runs")
 
@@ -99,15 +92,15 @@ class Shortage(NeedsSnapshot):
         self._expect_crashes()
         self.set_up(stage)
         with contextlib.closing(PatientClients(b"patient/")) as clients:
-            for node in stage.arena.running:
-                clients.attend(node.name, node.client_port, node.endpoint)
-            names = [each.name for each in stage.arena.running]
+            for node in stage.cluster.running:
+                clients.attend(node)
+            names = [each.name for each in stage.cluster.running]
             wait_until(lambda: clients.have_written(names, 0.0), "all connections are open")
             began = time.monotonic()
             self.begin(stage, clients)
             self._deny(stage)
             self._recover(stage)
-            stage.complaints += clients.finish(stage.arena.nodes[1].name)
+            stage.complaints += clients.finish(stage.cluster.nodes[1].name)
             failed = [f"{each}: {each.error}" for each in clients.failures([member.name], began)]
         deaths = events(member, "actor died")
         stage.note(f"{len(failed)} calls failed, {deaths} actors died")
@@ -117,7 +110,7 @@ class Shortage(NeedsSnapshot):
 
     def set_up(self, stage: Stage) -> None:
         """Give the member its role."""
-        stage.arena.move_leader(stage.rng.choice(stage.arena.nodes[:2]))
+        stage.cluster.move_leader(stage.rng.choice(stage.cluster.nodes[:2]))
 
     def begin(self, stage: Stage, clients: PatientClients) -> None:
         """Start the work that the shortage interrupts."""
@@ -133,14 +126,9 @@ class Shortage(NeedsSnapshot):
             # libzmq aborts if it cannot start.
             crashes.expect(f"{self.member.name} died of SIGABRT|Too many open files")
 
-    def _processes(self) -> list[psutil.Process]:
-        with contextlib.suppress(psutil.NoSuchProcess):
-            return self.member.processes()
-        return []
-
     def _deny(self, stage: Stage) -> None:
         for spare, seconds in ((0, _TOTAL_SECONDS), (stage.rng.randint(1, 2), _PARTIAL_SECONDS)):
-            with RESOURCES[self._resource](self._processes, spare):
+            with RESOURCES[self._resource](self.member.processes, spare):
                 stage.strikes += not self.member.has_ended
                 self.during(stage)
                 stage.hold(seconds)
@@ -182,20 +170,15 @@ class Shortage(NeedsSnapshot):
         stage.expect(not blamed, f"sound files were called damaged: {blamed[:2]}")
         stage.expect("SIGTERM" in log, "the member no longer writes its log")
 
-    def clean_up(self) -> None:
-        if self._archiver is not None:
-            self._archiver.kill()
-            self._archiver.wait()
-
 
 class SegmentShortage(Shortage):
     """The log switches to a new segment several times a second."""
 
     work = "switches a segment"
-    has_small_segments = True
+    extra = _SMALL_SEGMENTS
 
     def begin(self, stage: Stage, clients: PatientClients) -> None:
-        clients.keep_busy(stage.arena.nodes[1].name, _PADDING)
+        clients.keep_busy(stage.cluster.nodes[1].name, _PADDING)
 
 
 class CheckpointShortage(SegmentShortage):
@@ -222,14 +205,9 @@ class CatchUpShortage(Shortage):
 
     work = "catches up"
     harmless = ()
-    has_small_segments = True
+    extra = _SMALL_SEGMENTS
     has_many_checkpoints = True
-
-    def setting(self, directory: Path) -> ArenaSetting:
-        setting = super().setting(directory)
-        setting.snapshot = "chunk-bytes = 16384\nsend-bytes-per-second = 1048576\n"
-        setting.snapshot += "checkpoints-kept = 1\n"
-        return setting
+    snapshot = throttled(1 << 20, keeps_one=True)
 
     def set_up(self, stage: Stage) -> None:
         self.member.stop()
@@ -248,10 +226,10 @@ class LeaderChangeShortage(Shortage):
 
     def begin(self, stage: Stage, clients: PatientClients) -> None:
         self._clients = clients
-        self._leader = stage.arena.leader()
+        self._leader = stage.cluster.leader()
 
     def during(self, stage: Stage) -> None:
-        target = stage.arena.nodes[1] if self._leader is self.member else self.member
+        target = stage.cluster.nodes[1] if self._leader is self.member else self.member
         self._clients.send(self._leader.name, MoveLeaderRequest(target.config.member_id()))
         self._leader = target
 

@@ -3,29 +3,24 @@
 from __future__ import annotations
 
 import json
-from pathlib import Path
 from random import Random
 from typing import Final
 
-from tests.integration.cluster import Node
+from tests.integration.checkpointing import fact
 from tests.logs import whole_lines
-from tests.robustness.arena import ArenaNode, ArenaSetting
-from tests.robustness.faults.fault import RECOVERY_SECONDS_MAX, Fault, Stage
+from tests.rig.node import Node
+from tests.robustness.faults.fault import (
+    RECOVERY_SECONDS_MAX,
+    Fault,
+    Stage,
+    small_segments,
+)
 from tests.robustness.history import PREFIX
 from zetcd.client import Client
-from zetcd.errors import ZetcdError
-from zetcd.messages.kv import PutRequest, TxnRequest, TxnResponse
+from zetcd.messages.kv import KeyValue, PutRequest, TxnRequest, TxnResponse
 
-#: Use small segments so that the log is compacted early. Requests must be limited to fit in these segments.
-SMALL_SEGMENTS: Final = """
-max-request-bytes = 16384
-[gateway]
-batch-bytes-max = 4096
-[wal]
-segment-bytes = 90112
-"""
-#: Split the snapshot into many chunks and throttle it, so that a transfer takes a second or two.
-_SLOW_STREAM: Final = "chunk-bytes = 16384\nsend-bytes-per-second = 1048576\n"
+#: The log is soon compacted.
+SMALL_SEGMENTS: Final = small_segments(90_112, 16_384)
 #: The number of consecutive transfers to disrupt. A receiver gives up after five failures, and is then offered the
 #: snapshot again.
 _HURT_STREAMS: Final = 3
@@ -37,16 +32,21 @@ _BULK_BYTES: Final = 12_000
 _PADDING: Final = TxnRequest(failure=(PutRequest(b"bulk/never", bytes(_BULK_BYTES)),))
 
 
+def throttled(bytes_per_second: int, *, keeps_one: bool = False) -> str:
+    """Return the ``[snapshot]`` settings that split a snapshot into many chunks, and make its transfer take seconds."""
+    kept = "checkpoints-kept = 1\n" * keeps_one
+    return f"chunk-bytes = 16384\nsend-bytes-per-second = {bytes_per_second}\n{kept}"
+
+
 class NeedsSnapshot(Fault):
     """Base class for faults in which a follower needs a log entry that all other members have discarded."""
 
-    def setting(self, directory: Path) -> ArenaSetting:
-        return ArenaSetting(extra=SMALL_SEGMENTS, snapshot=_SLOW_STREAM, has_snapshot_proxies=True)
+    extra = SMALL_SEGMENTS
 
     def release_logs(self, stage: Stage, follower: Node | None) -> None:
         """Keep writing until all members except ``follower`` have discarded the entries that exist now."""
-        others = [node for node in stage.arena.arena_nodes if node is not follower]
-        base = _last_index(others[0])
+        others = [node for node in stage.cluster.nodes if node is not follower]
+        base = fact(others[0], "wal-0", "last_index")
         with Client(others[0].endpoint) as client:
             for number in range(_BULK_KEYS):
                 client.put(b"bulk/%d" % number, Random(number).randbytes(_BULK_BYTES))
@@ -55,7 +55,7 @@ class NeedsSnapshot(Fault):
             with Client(others[0].endpoint) as client:
                 for _ in range(50):
                     client.call(_PADDING, TxnResponse, None)
-            return all(_first_index(node) > base for node in others)
+            return all(fact(node, "wal-0", "first_index") > base for node in others)
 
         stage.expect(stage.wait(is_released, 3 * RECOVERY_SECONDS_MAX), "no log was released")
 
@@ -71,18 +71,17 @@ class Blackhole(NeedsSnapshot):
     """Drops all traffic to and from a follower until the log entries that it needs have been discarded."""
 
     row = 6
+    snapshot = throttled(1 << 20)
+    is_proxied = True
     name = "network: a follower hears nothing until it needs a snapshot"
 
     def inject(self, stage: Stage) -> None:
-        network = stage.arena.network
-        assert network is not None
         follower = stage.victim("follower")
         before = events(follower, "snapshot fetched")
-        for link in network.around(follower.name):
-            link.is_cut = True
+        self.proxies.isolate(follower.name)
         self.release_logs(stage, follower)
-        stage.strikes = network.hurt
-        network.heal()
+        stage.strikes = self.proxies.hurt
+        self.proxies.mend()
         self.wait_fetched(stage, follower, before + 1)
 
 
@@ -93,6 +92,8 @@ class HurtStream(NeedsSnapshot):
     """
 
     row = 16
+    snapshot = throttled(1 << 20)
+    is_proxied = True
 
     def __init__(self, what: str) -> None:
         """Configure the type of damage, either ``cut`` or ``altered``."""
@@ -100,41 +101,25 @@ class HurtStream(NeedsSnapshot):
         self.name = f"snapshot stream: {what} at any byte"
 
     def inject(self, stage: Stage) -> None:
-        proxies = stage.arena.snapshot_proxies.values()
+        proxies = self.proxies
         follower = stage.victim("follower")
         follower.kill()
         self.release_logs(stage, follower)
-        for proxy in proxies:
-            proxy.hurt_streams(_HURT_STREAMS, flips=self.what == "altered")
+        proxies.hurt_streams(_HURT_STREAMS, flips=self.what == "altered")
         follower.start()
         is_hurt = stage.wait(
-            lambda: sum(proxy.hurt for proxy in proxies) >= _HURT_STREAMS, 2 * RECOVERY_SECONDS_MAX
+            lambda: proxies.streams_hurt >= _HURT_STREAMS, 2 * RECOVERY_SECONDS_MAX
         )
         stage.expect(is_hurt, f"less than {_HURT_STREAMS} streams were hurt")
-        stage.expect(_serves_old_state(stage, follower), "the old state was not served meanwhile")
-        stage.strikes = sum(proxy.hurt for proxy in proxies)
+        is_served = stage.wait(lambda: follower.attempt(_own_keys))
+        stage.expect(is_served, "the old state was not served meanwhile")
+        stage.strikes = proxies.streams_hurt
         self.wait_fetched(stage, follower, 1)
         stage.note(f"{stage.strikes} streams hurt")
 
-    def heal(self, stage: Stage) -> None:
-        for proxy in stage.arena.snapshot_proxies.values():
-            proxy.heal()
-        for node in stage.arena.arena_nodes:
-            if not node.is_running:
-                node.start()
 
-
-def _serves_old_state(stage: Stage, node: ArenaNode) -> bool:
-    """Return whether a member serves reads from its local store while it is waiting for a snapshot."""
-
-    def has_keys() -> bool:
-        try:
-            with Client(node.endpoint, timeout=2.0) as client:
-                return bool(client.get_prefix(PREFIX, serializable=True).kvs)
-        except ZetcdError:
-            return False
-
-    return stage.wait(has_keys)
+def _own_keys(client: Client) -> tuple[KeyValue, ...]:
+    return client.get_prefix(PREFIX, serializable=True).kvs
 
 
 def events(node: Node, name: str) -> int:
@@ -143,11 +128,3 @@ def events(node: Node, name: str) -> int:
         json.loads(line) for line in whole_lines(node.log_path).splitlines() if line.startswith("{")
     )
     return sum(line["event"] == name for line in lines)
-
-
-def _first_index(node: ArenaNode) -> int:
-    return int(node.actor("wal-0").facts.get("first_index", "0"))
-
-
-def _last_index(node: ArenaNode) -> int:
-    return int(node.actor("wal-0").facts.get("last_index", "0"))

@@ -4,43 +4,37 @@ from __future__ import annotations
 
 import contextlib
 import os
-import threading
-from collections.abc import Iterator, Sequence
-from pathlib import Path
+from collections.abc import Sequence
 
-from tests.robustness.arena import ArenaNode
+from tests.rig.background import Background
+from tests.rig.node import Node
 from tests.robustness.faults.fault import Stage
 from zetcd.client import Client, mod_revision, put
 from zetcd.errors import ZetcdError
 from zetcd.runtime.files.log_scan import PREPARED_NAME
 
 
-@contextlib.contextmanager
-def growing_log(stage: Stage, value_bytes: int = 30_000) -> Iterator[None]:
-    """Send large transactions whose condition fails. They fill the log without adding to the checked history."""
-    stop, value = threading.Event(), os.urandom(value_bytes)
+class GrowingLog(Background):
+    """Sends large transactions whose condition fails. They fill the log without adding to the checked history."""
 
-    def send() -> None:
-        with Client([node.endpoint for node in stage.arena.nodes], timeout=1.0) as client:
-            while not stop.wait(0.05):
+    def __init__(self, stage: Stage, value_bytes: int = 30_000) -> None:
+        super().__init__()
+        self._endpoints, self._put = (
+            stage.cluster.endpoints,
+            put(b"absent", os.urandom(value_bytes)),
+        )
+
+    def work(self, _thread: int) -> None:
+        with Client(self._endpoints, timeout=1.0) as client:
+            while self.continues(0.05):
                 with contextlib.suppress(ZetcdError):
-                    client.txn().when(mod_revision(b"absent") == 1).then(
-                        put(b"absent", value)
-                    ).commit()
-
-    thread = threading.Thread(target=send)
-    thread.start()
-    try:
-        yield
-    finally:
-        stop.set()
-        thread.join()
+                    client.txn().when(mod_revision(b"absent") == 1).then(self._put).commit()
 
 
-def wait_for_spare(stage: Stage, nodes: Sequence[ArenaNode], *, until_used: bool) -> None:
+def wait_for_spare(stage: Stage, nodes: Sequence[Node], *, until_used: bool) -> None:
     """Wait until one of the members has an unused spare segment, or until it begins to switch to one."""
 
-    def is_reached(node: ArenaNode) -> bool:
+    def is_reached(node: Node) -> bool:
         path = node.data_dir / "wal" / PREPARED_NAME
         with contextlib.suppress(FileNotFoundError), path.open("rb", buffering=0) as file:
             # Read-ahead would fill the cache that the member is meant to find empty.
@@ -52,7 +46,7 @@ def wait_for_spare(stage: Stage, nodes: Sequence[ArenaNode], *, until_used: bool
     stage.expect(is_found, "no spare segment on a slow disk")
 
 
-def wait_for_reserve(stage: Stage, node: ArenaNode) -> None:
+def wait_for_reserve(stage: Stage, node: Node) -> None:
     """Grow the log on a fast disk until a spare segment has outlasted a new segment, which only the reserve does."""
     wal, first_seen = node.data_dir / "wal", {}
 
@@ -64,16 +58,5 @@ def wait_for_reserve(stage: Stage, node: ArenaNode) -> None:
             return is_small and first_seen.setdefault(spare.st_ino, newest) != newest
         return False
 
-    with growing_log(stage, 200_000):
+    with GrowingLog(stage, 200_000):
         stage.expect(stage.wait(has_outlasted, 120), "no reserve on a fast disk")
-
-
-def fill_disk(filler: Path) -> None:
-    """Allocate all free space to the file ``filler``."""
-    size = 1 << 30
-    with filler.open("wb") as file:
-        while size >= 4096:
-            try:
-                os.posix_fallocate(file.fileno(), filler.stat().st_size, size)
-            except OSError:
-                size //= 2

@@ -2,49 +2,41 @@
 
 from __future__ import annotations
 
-import contextlib
 import os
 import shutil
 import signal
 import time
-from pathlib import Path
 from typing import Final
 
 from tests import crashes
-from tests.compatibility import released
-from tests.compatibility.record import RELEASES
-from tests.environment import CURRENT_BUILD
-from tests.integration.cluster import Node, wait_until
-from tests.robustness.arena import Arena, ArenaNode, ArenaSetting
-from tests.robustness.faults.fault import Fault, Stage
+from tests.integration.cluster import wait_until
+from tests.rig.cluster import Cluster
+from tests.rig.conditions import GrownStore
+from tests.rig.node import Node
+from tests.rig.systems import TREE
+from tests.robustness.faults.fault import MANY_RESTARTS, Fault, Stage
 from tests.robustness.faults.snapshots import events
-from zetcd.client import Client, put
-from zetcd.errors import ZetcdError
+from zetcd.client import Client
 from zetcd.messages.cluster import SnapshotReadRequest
-from zetcd.messages.kv import CompactionRequest, TxnRequest
+from zetcd.messages.kv import CompactionRequest
 
-_PATIENT: Final = "[supervisor]\nrestarts-max = 100\n"
 _CRASHES: Final = 3
-#: The number of transactions, of 100 puts each, that are written to make log replay slow.
-_BULK_TXNS: Final = 200
 #: How long clients keep sending requests to a member that must not serve them, in seconds.
 _EXPOSED_SECONDS: Final = 3.0
 
 
 class _StoreFault(Fault):
-    """Base class for store faults, which use the varied clients and restart all stopped members at the end."""
+    """Base class for store faults, which use the varied clients."""
 
     needs_varied_clients = True
 
     def heal(self, stage: Stage) -> None:
         stage.load.focus("")
-        for node in stage.arena.nodes:
-            if not node.is_running:
-                node.start()
+        super().heal(stage)
 
-    def choose(self, stage: Stage) -> ArenaNode:
+    def choose(self, stage: Stage) -> Node:
         """Pick a random member, direct the clients to it, and return it."""
-        node = stage.rng.choice(stage.arena.arena_nodes)
+        node = stage.rng.choice(stage.cluster.nodes)
         stage.forgetful.add(node.name)
         stage.load.focus(node.name)
         return node
@@ -56,9 +48,7 @@ class RebuiltStore(_StoreFault):
     row = 19
     name = "SIGSEGV of a reader: the store is rebuilt under the gateways"
     expected_log = ("Fatal Python error",)
-
-    def setting(self, directory: Path) -> ArenaSetting:
-        return ArenaSetting(extra=_PATIENT)
+    extra = MANY_RESTARTS
 
     def inject(self, stage: Stage) -> None:
         node = self.choose(stage)
@@ -73,7 +63,7 @@ class RebuiltStore(_StoreFault):
                 os.kill(pid, signal.SIGSEGV)
                 stage.strikes += stage.wait(lambda n=opened: events(node, "store opened") > n)
                 node.wait_actor_back("watch-0", pid)
-            stage.arena.wait_serving()
+            stage.cluster.wait_serving()
 
 
 class LongReplay(_StoreFault):
@@ -83,41 +73,29 @@ class LongReplay(_StoreFault):
     """
 
     row = 19
+    has_many_checkpoints = False
 
     def __init__(self, release: str = "") -> None:
         """If ``release`` is given, use that version to bootstrap the cluster and write most of the log."""
-        self._revision = RELEASES[release] if release else ""
+        self.release = release
         self.name = "long replay" + (f" in a cluster upgraded from {release}" if release else "")
         # With this much data, a snapshot would keep any member busy for seconds.
         self.spared = (SnapshotReadRequest,)
 
-    def missing(self) -> str:
-        is_here = not self._revision or released.is_in_history(self._revision)
-        return "" if is_here else f"{self._revision} is not in this clone's history"
-
-    def setting(self, directory: Path) -> ArenaSetting:
-        setting = ArenaSetting(has_many_checkpoints=False)
-        if self._revision:
-            (directory / "released").mkdir()
-            setting.environment = released.unpack(directory / "released", self._revision)
-        return setting
-
-    def prepare(self, arena: Arena) -> None:
+    def prepare(self, cluster: Cluster) -> None:
         """Write the bulk data, then upgrade the cluster if it is running an older release."""
-        with Client(arena.endpoints, timeout=60.0) as client:
-            for number in range(_BULK_TXNS):
-                puts = tuple(put(b"bulk/%d/%d" % (number, each)) for each in range(100))
-                client.call_any(TxnRequest(success=puts))
-        if not self._revision:
+        GrownStore(keys=20_000, value_bytes=0).prepare(cluster)
+        if not self.release:
             return
-        for node in arena.arena_nodes:
+        for node in cluster.nodes:
             assert node.stop() == 0, f"{node.name} did not stop cleanly"
-            node.prefix = CURRENT_BUILD
-        for node in arena.arena_nodes:
-            node.start()
-        arena.wait_serving()
-        for node in arena.nodes:
-            wait_until(lambda node=node: _has_fence(node), f"{node.name} knows of the upgrade")
+            node.system = TREE
+        cluster.start_missing()
+        cluster.wait_serving()
+        for node in cluster.nodes:
+            wait_until(
+                lambda node=node: node.attempt(_has_fence), f"{node.name} knows of the upgrade"
+            )
 
     def inject(self, stage: Stage) -> None:
         node = self.choose(stage)
@@ -125,14 +103,12 @@ class LongReplay(_StoreFault):
         shutil.rmtree(node.config.store_dir())
         node.start()
         stage.strikes += 1
-        stage.arena.wait_serving()
+        stage.cluster.wait_serving()
 
 
-def _has_fence(node: Node) -> bool:
-    with contextlib.suppress(ZetcdError), Client(node.endpoint) as client:
-        client.status()
-        return client.has_fence
-    return False
+def _has_fence(client: Client) -> bool:
+    client.status()
+    return client.has_fence
 
 
 class EmptyDisk(_StoreFault):
@@ -149,7 +125,7 @@ class EmptyDisk(_StoreFault):
     def inject(self, stage: Stage) -> None:
         node = self.choose(stage)
         if self._is_alone:
-            stage.arena.kill_all()
+            stage.cluster.kill_all()
         else:
             node.kill()
         _start_empty(stage, node)
@@ -157,11 +133,11 @@ class EmptyDisk(_StoreFault):
             stage.wait(lambda: node.status() is not None)
             stage.hold(_EXPOSED_SECONDS)
         else:
-            stage.arena.wait_serving()
+            stage.cluster.wait_serving()
 
 
-def _start_empty(stage: Stage, node: ArenaNode) -> None:
-    shutil.rmtree(node.data_dir, ignore_errors=True)
+def _start_empty(stage: Stage, node: Node) -> None:
+    node.wipe()
     stage.emptied[node.name] = time.monotonic()
     stage.strikes += 1
     node.start()
@@ -186,10 +162,8 @@ class ReturningDisk(_StoreFault):
         self.spared = (CompactionRequest,) if self._may_lose else ()
 
     def inject(self, stage: Stage) -> None:
-        arena, node = stage.arena, self.choose(stage)
-        keeper, absent = stage.rng.sample(
-            [each for each in arena.arena_nodes if each is not node], 2
-        )
+        cluster, node = stage.cluster, self.choose(stage)
+        keeper, absent = stage.rng.sample([each for each in cluster.nodes if each is not node], 2)
         former = stage.directory / "former-disk"
         node.kill()
         shutil.copytree(node.data_dir, former, ignore=shutil.ignore_patterns("run"))
@@ -197,7 +171,7 @@ class ReturningDisk(_StoreFault):
             _start_empty(stage, node)
         else:
             node.start()
-        arena.wait_serving()
+        cluster.wait_serving()
         stage.expect(stage.wait(lambda: all_vote(keeper)), f"{node.name} was not admitted")
         absent.kill()
         # Write enough that the other members' logs cannot overtake the keeper's before it is restarted.
@@ -207,7 +181,7 @@ class ReturningDisk(_StoreFault):
         node.kill()
         if self._is_keeper_away:
             keeper.kill()
-        shutil.rmtree(node.data_dir)
+        node.wipe()
         former.rename(node.data_dir)
         stage.emptied.clear()
         stage.strikes += 1
@@ -217,7 +191,7 @@ class ReturningDisk(_StoreFault):
         absent.start()
         self._expose(stage, keeper, absent)
 
-    def _expose(self, stage: Stage, keeper: ArenaNode, absent: ArenaNode) -> None:
+    def _expose(self, stage: Stage, keeper: Node, absent: Node) -> None:
         """Give the other two members time to elect a leader, then let the keeper rejoin them."""
         goal = stage.load.writes_at(absent.name) + 1
         stage.wait(lambda: absent.status() is not None)
@@ -228,17 +202,13 @@ class ReturningDisk(_StoreFault):
             stage.wait(lambda: keeper.has_ended or keeper.status() is not None)
         stage.hold(_EXPOSED_SECONDS)
         # As the manual recommends, wipe any member that has exited or has diverged from the others.
-        for node in stage.arena.arena_nodes:
+        for node in stage.cluster.nodes:
             if node.has_ended or (self._may_lose and node is keeper):
                 stage.note(f"{node.name} is emptied")
                 node.kill()
-                shutil.rmtree(node.data_dir)
+                node.wipe()
 
 
 def all_vote(node: Node) -> bool:
     """Return whether ``node`` reports that the cluster can tolerate a member failure."""
-    try:
-        with Client(node.endpoint, timeout=2.0) as client:
-            return client.health().failures_tolerated > 0
-    except ZetcdError:
-        return False
+    return bool(node.attempt(lambda client: client.health().failures_tolerated > 0))

@@ -1,4 +1,4 @@
-"""Uses strace to inject delays or errors into the system calls of a running process."""
+"""Uses strace to inject errors into the system calls of a running process."""
 
 from __future__ import annotations
 
@@ -6,17 +6,13 @@ import re
 import shutil
 import signal
 import subprocess
-import time
 from pathlib import Path
-from typing import Final
 
-#: Timeout in seconds for strace to attach.
-_ATTACH_SECONDS_MAX: Final = 10.0
-_INJECTED: Final = re.compile(r"\((INJECTED|DELAYED)\)")
+from tests.waiting import wait_until
 
 
 class Injection:
-    """Keeps strace attached to a process until `stop` is called."""
+    """Keeps strace attached to a process until `close` is called."""
 
     def __init__(self, pid: int, calls: str, action: str, output: Path) -> None:
         """Attach to the process. ``action`` uses strace syntax, for example ``error=EIO:when=3+``."""
@@ -31,25 +27,17 @@ class Injection:
             stderr=subprocess.DEVNULL,
             start_new_session=True,
         )
-        self._wait_attached(pid)
-
-    def _wait_attached(self, pid: int) -> None:
-        deadline = time.monotonic() + _ATTACH_SECONDS_MAX
         status = Path(f"/proc/{pid}/status")
-        while time.monotonic() < deadline and self._process.poll() is None:
-            if re.search(r"TracerPid:\t[1-9]", status.read_text()):
-                return
-            time.sleep(0.02)
-        raise AssertionError("strace could not attach")
+        wait_until(lambda: re.search(r"TracerPid:\t[1-9]", status.read_text()), "strace attaches")
 
     @property
     def count(self) -> int:
-        """The number of system calls that have been delayed or made to fail."""
+        """The number of system calls that have been made to fail."""
         if not self._output.exists():
             return 0
-        return len(_INJECTED.findall(self._output.read_text(errors="replace")))
+        return self._output.read_bytes().count(b"(INJECTED)")
 
-    def stop(self) -> None:
+    def close(self) -> None:
         """Detach from the process."""
         if self._process.poll() is None:
             self._process.send_signal(signal.SIGINT)

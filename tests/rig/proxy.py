@@ -1,21 +1,27 @@
-"""Simulates the network between members, using one TCP proxy per member that parses peer frames.
+"""Simulates the network between members, using TCP proxies that parse peer frames and can damage snapshots.
 
-Each member advertises the address of its proxy, so all peer traffic passes through the proxies. The header of the first
-message on a connection identifies the sender. From then on, the settings of the link (sender → receiver) determine what
-happens to each message. Whole messages are dropped, delayed, duplicated or reordered, like datagrams. A cut link
-delivers nothing.
+Each member advertises another address of its machine, at which its proxies listen on the member's own port numbers.
+The header of the first message on a connection identifies the sender. From then on, the settings of the link (sender →
+receiver) determine what happens to each message. Whole messages are dropped, delayed, duplicated or reordered, like
+datagrams. A cut link delivers nothing.
 """
 
 from __future__ import annotations
 
 import asyncio
+import contextlib
+import itertools
 import random
 import struct
 from collections.abc import Awaitable, Callable, Iterator
 from dataclasses import dataclass
-from typing import Final, NamedTuple
+from functools import partial
+from typing import Final
 
-from tests.robustness.loop_thread import LoopThread
+from tests.rig.cluster import Cluster
+from tests.rig.faults import Fault, Incompatible
+from tests.rig.loop_thread import LoopThread
+from tests.rig.node import Node
 from zetcd.common.scalars import NodeID
 from zetcd.messages.codec import UnionDecoder
 from zetcd.messages.raft import ForwardProposal, PeerMessage
@@ -30,10 +36,12 @@ _DECODER: Final = UnionDecoder(PeerMessage)
 _CHUNK_BYTES: Final = 256 * 1024
 #: How long a reordered message is held back so that later messages overtake it, in seconds.
 _OVERTAKEN_SECONDS: Final = 0.03
+#: Snapshots are damaged within this many bytes of the start of a stream.
+_HURT_WITHIN_BYTES: Final = 96 * 1024
 
-
-#: A handler for one connection.
-_Serve = Callable[[asyncio.StreamReader, asyncio.StreamWriter], Awaitable[None]]
+_Ends = tuple[asyncio.StreamReader, asyncio.StreamWriter]
+#: Returns the coroutines that forward the two directions of a connection, given its ends at the caller and the member.
+_Relay = Callable[[_Ends, _Ends], list[Awaitable[None]]]
 
 
 @dataclass(slots=True)
@@ -63,48 +71,34 @@ class Link:
         self.delay = self.delay_spread = self.bytes_per_second = 0.0
 
 
-class Place(NamedTuple):
-    """A member's identity and network addresses."""
+class Proxies(Fault):
+    """Passes all traffic between the members through proxies, which run in one thread on each member's machine."""
 
-    name: str
-    member_id: NodeID
-    #: The address that other members connect to.
-    proxy_host: str
-    proxy_port: int
-    #: The port on which the member itself listens.
-    peer_port: int
+    def __init__(self, seed: int = 0) -> None:
+        self.rng = random.Random(seed)
+        self._names: dict[NodeID, str] = {}
+        self._links: dict[tuple[str, str], Link] = {}
+        #: The number of snapshot streams that remain to be damaged, and the number damaged so far.
+        self._streams_left = self.streams_hurt = 0
+        self._flips = False
 
+    def equip(self, node: Node) -> None:
+        if node.peer_scheme == "https":
+            raise Incompatible("this fault needs proxies, which cannot read encrypted links")
+        node.proxy_host = node.machine.addresses[1] if node.machine else "127.0.0.2"
+        with node.on_machine():
+            thread = self.resources.enter_context(contextlib.closing(LoopThread(node.name)))
+        relays = {node.peer_port: partial(self._relay_peer, node.name)}
+        if node.snapshot_port:
+            relays[node.snapshot_port] = self._relay_snapshot
+        for port, relay in relays.items():
+            serve = partial(_serve, (node.host, port), relay)
+            server = thread.call(asyncio.start_server(serve, node.proxy_host, port))
+            self.resources.callback(thread.do, server.close)
 
-class Network:
-    """Runs the proxies for all members in a separate thread."""
-
-    def __init__(self, places: list[Place], seed: int) -> None:
-        """Start a proxy for each member."""
-        self._places = places
-        self._rng = random.Random(seed)
-        self._names = {place.member_id: place.name for place in places}
-        self._links = {
-            (one.name, other.name): Link() for one in places for other in places if one != other
-        }
-        self._thread = LoopThread("network")
-        self._servers: list[asyncio.Server] = []
-        self._thread.call(self._listen())
-
-    async def _listen(self) -> None:
-        for place in self._places:
-            self._servers.append(
-                await asyncio.start_server(self._serving(place), place.proxy_host, place.proxy_port)
-            )
-
-    def close(self) -> None:
-        """Close every connection and stop listening."""
-
-        def shut() -> None:
-            for server in self._servers:
-                server.close()
-
-        self._thread.do(shut)
-        self._thread.close()
+    def prepare(self, cluster: Cluster) -> None:
+        names = self._names = {node.member_id(): node.name for node in cluster.nodes}
+        self._links = {ends: Link() for ends in itertools.permutations(names.values(), 2)}
 
     # --- control --------------------------------------------------------------------------------
 
@@ -124,8 +118,18 @@ class Network:
         """Yield all links to and from a member."""
         yield from (link for ends, link in self._links.items() if name in ends)
 
-    def heal(self) -> None:
-        """Clear the faults on all links."""
+    def isolate(self, name: str) -> None:
+        """Separate a member from the other members, but not from its clients."""
+        for link in self.around(name):
+            link.is_cut = True
+
+    def hurt_streams(self, count: int, *, flips: bool) -> None:
+        """Truncate or flip a bit in each of the next ``count`` snapshots, at a random offset near the start."""
+        self._flips, self._streams_left = flips, count
+
+    def mend(self) -> None:
+        """Clear the faults on all links and snapshots."""
+        self._streams_left = 0
         for link in self._links.values():
             link.heal()
 
@@ -136,27 +140,29 @@ class Network:
 
     # --- connections ----------------------------------------------------------------------------
 
-    def _serving(self, place: Place) -> _Serve:
-        async def serve(reader: asyncio.StreamReader, writer: asyncio.StreamWriter) -> None:
-            try:
-                onward = await asyncio.open_connection("127.0.0.1", place.peer_port)
-            except OSError:
-                writer.close()
-                return
-            pump = _Pump(self, place.name, reader, onward[1])
-            tasks = [
-                asyncio.ensure_future(pump.run()),
-                asyncio.ensure_future(_copy(onward[0], writer, pump)),
-            ]
-            try:
-                await asyncio.wait(tasks, return_when=asyncio.FIRST_COMPLETED)
-            finally:
-                for task in tasks:
-                    task.cancel()
-                writer.close()
-                onward[1].close()
+    def _relay_peer(self, receiver: str, caller: _Ends, member: _Ends) -> list[Awaitable[None]]:
+        # The receiver sends back only its handshake and keepalives.
+        pump = _Pump(self, receiver, caller[0], member[1])
+        return [pump.run(), _copy(member[0], caller[1], lambda: pump.is_cut)]
 
-        return serve
+    def _relay_snapshot(self, caller: _Ends, member: _Ends) -> list[Awaitable[None]]:
+        return [_copy(caller[0], member[1]), self._pass_snapshot(member[0], caller[1])]
+
+    async def _pass_snapshot(
+        self, reader: asyncio.StreamReader, writer: asyncio.StreamWriter
+    ) -> None:
+        offset = self.rng.randrange(_HURT_WITHIN_BYTES)
+        while chunk := bytearray(await reader.read(_CHUNK_BYTES)):
+            if self._streams_left > 0 and 0 <= offset < len(chunk):
+                self._streams_left -= 1
+                self.streams_hurt += 1
+                if not self._flips:
+                    writer.write(chunk[:offset])
+                    return
+                chunk[offset] ^= 1 << self.rng.randrange(8)
+            offset -= len(chunk)
+            writer.write(chunk)
+            await writer.drain()
 
     def link_of(self, message: bytes, receiver: str) -> Link | None:
         """Return the link that a peer message belongs to, or None if it is not a peer message."""
@@ -166,16 +172,29 @@ class Network:
         return self._links.get((sender, receiver))
 
     def chance(self, share: float) -> bool:
-        return share > 0 and self._rng.random() < share
+        return share > 0 and self.rng.random() < share
 
     def delay_of(self, link: Link) -> float:
-        return max(0.0, link.delay + self._rng.uniform(-1, 1) * link.delay_spread)
+        return max(0.0, link.delay + self.rng.uniform(-1, 1) * link.delay_spread)
 
 
-async def _copy(reader: asyncio.StreamReader, writer: asyncio.StreamWriter, pump: _Pump) -> None:
-    """Forward the receiver's handshake and keepalive traffic back to the sender."""
+async def _serve(address: tuple[str, int], relay: _Relay, *caller) -> None:
+    """Connect a caller to the member at ``address``, until either direction ends."""
+    with contextlib.ExitStack() as stack, contextlib.suppress(OSError):
+        stack.callback(caller[1].close)
+        member = await asyncio.open_connection(*address)
+        stack.callback(member[1].close)
+        tasks = [asyncio.ensure_future(each) for each in relay(caller, member)]
+        for task in tasks:
+            stack.callback(task.cancel)
+        await asyncio.wait(tasks, return_when=asyncio.FIRST_COMPLETED)
+
+
+async def _copy(
+    reader: asyncio.StreamReader, writer: asyncio.StreamWriter, is_cut: Callable[[], bool] = bool
+) -> None:
     while chunk := await reader.read(_CHUNK_BYTES):
-        if not pump.is_cut:
+        if not is_cut():
             writer.write(chunk)
             await writer.drain()
 
@@ -194,7 +213,7 @@ class _Pump:
 
     def __init__(
         self,
-        network: Network,
+        network: Proxies,
         receiver: str,
         reader: asyncio.StreamReader,
         writer: asyncio.StreamWriter,
