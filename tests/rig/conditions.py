@@ -102,12 +102,15 @@ class GrownStore(Fault):
     value_bytes: int = 200
 
     def prepare(self, cluster: Cluster) -> None:
+        fitting = cluster.nodes[0].config.max_request_bytes // (2 * self.value_bytes + 100)
+        step = min(fitting, _KEYS_PER_TRANSACTION)
+
         def request(first: int) -> TxnRequest:
-            numbers = range(first, min(first + _KEYS_PER_TRANSACTION, self.keys))
+            numbers = range(first, min(first + step, self.keys))
             puts = (PutRequest(b"grown/%08d" % n, os.urandom(self.value_bytes)) for n in numbers)
             return TxnRequest(success=tuple(puts))
 
-        write_all(cluster, range(0, self.keys, _KEYS_PER_TRANSACTION), request)
+        write_all(cluster, range(0, self.keys, step), request)
 
 
 @dataclass

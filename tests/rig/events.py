@@ -146,9 +146,8 @@ class JoinLearner(Fault):
 
 def _revision(node: Node) -> int:
     node.assert_running()
-    with contextlib.suppress(ZetcdError), Client(node.endpoint, timeout=2.0) as client:
-        return client.get("serving", serializable=True).header.revision
-    return 0
+    found = node.attempt(lambda client: client.get("serving", serializable=True))
+    return found.header.revision if found else 0
 
 
 @dataclass

@@ -14,7 +14,7 @@ from pathlib import Path
 
 from tests.rig.clients import Caller, Clients
 from tests.rig.cluster import Cluster
-from tests.rig.faults import Fault, Stage
+from tests.rig.faults import Fault, Stage, equipment, first_missing
 from tests.rig.judge import Counts, Outcome, longest_pause
 from tests.rig.node import Node
 from tests.rig.systems import System
@@ -36,7 +36,7 @@ class Scenario:
     strikes: int = 1
 
     def missing(self) -> str:
-        return next(filter(None, (each.missing() for each in (*self.conditions, self.event))), "")
+        return first_missing([*self.conditions, self.event])
 
 
 @dataclass(frozen=True)
@@ -73,15 +73,13 @@ def _staged(scenario: Scenario, system: System, logs: Path) -> Iterator[Stage]:
 
     def equip(node: Node) -> None:
         node.log_path = logs / f"{node.name}.log"
-        for fault in faults:
-            fault.equip(node)
+        equip_faults(node)
 
     with ExitStack() as stack:
         # With a short path, the members keep their sockets in their data directories, as they do in production.
         directory = Path(stack.enter_context(tempfile.TemporaryDirectory(prefix="rig-")))
         stack.callback(remove_orphans, abandoned=directory)
-        for fault in faults:
-            stack.callback(fault.clean_up)
+        equip_faults = stack.enter_context(equipment(faults))
         cluster = stack.enter_context(
             Cluster(directory, scenario.members, system=system, equip=equip)
         )

@@ -14,7 +14,7 @@ from collections.abc import Sequence
 from dataclasses import dataclass, field
 from typing import Final
 
-from tests.rig.judge import longest_pause
+from tests.rig.judge import Counts, longest_pause
 from tests.rig.loop_thread import LoopThread
 from tests.robustness.callers import record
 from tests.robustness.checkers.hygiene import SECRET
@@ -161,6 +161,17 @@ class Load:
     def longest_gap(self, since: float, until: float) -> float:
         """Return the longest time without any acknowledged write."""
         return longest_pause(list(self.counters.write_times), since, until)
+
+    def cost(self, since: float, until: float, elections: int) -> Counts:
+        """Return what the steady clients have experienced between two times, in the terms of the rig's judge."""
+        calls = [e for e in self.history.operations if e.is_steady and since <= e.returned <= until]
+        return Counts(
+            calls=len(calls),
+            failed_calls=sum(not each.is_ok for each in calls),
+            ended_watches=self.counters.watches_ended,
+            elections=elections,
+            pause=self.longest_gap(since, until),
+        )
 
     def writes_per_second(self, seconds: float) -> float:
         """Return the rate of acknowledged writes over the last ``seconds``."""

@@ -26,6 +26,7 @@ from tests.rig import faults
 from tests.rig.bystanders import Bystanders, Spec, bystanders_missing
 from tests.rig.cluster import Cluster
 from tests.rig.faults import Incompatible, first_missing, launched
+from tests.rig.judge import Counts
 from tests.rig.seeds import Say
 from tests.rig.systems import TREE, System
 from tests.robustness.changes import Changes, Timeline, changes_of
@@ -99,6 +100,8 @@ class Report:
     unknown: int = 0
     #: The time from healing the fault until every member was serving again.
     recovery_seconds: float = 0.0
+    #: What the fault cost the steady clients until then.
+    cost: Counts = field(default_factory=Counts)
     notes: list[str] = field(default_factory=list)
     #: The violations found, each prefixed with the name of its checker.
     violations: list[str] = field(default_factory=list)
@@ -246,8 +249,10 @@ class _Round:
             stage.wait_writes_at(name, "after everything was mended")
         now = time.monotonic()
         self._report.recovery_seconds = now - mended
-        stage.note(f"gap {stage.load.longest_gap(began, now):.2f} s")
-        stage.note(f"terms +{stage.cluster.highest_term() - term}")
+        cost = self._report.cost = stage.load.cost(began, now, stage.cluster.highest_term() - term)
+        stage.note(f"{cost.failed_calls} of {cost.calls} calls failed")
+        stage.note(f"gap {cost.pause:.2f} s")
+        stage.note(f"terms +{cost.elections}")
         if now - mended > _RECOVERY_SECONDS:
             stage.note(f"recovery took more than {_RECOVERY_SECONDS:g} s")
         stage.hold(_AFTER_SECONDS)
