@@ -168,7 +168,8 @@ class Relay:
             raise ConnectionAbortedError
         try:
             if self._tls is not None:
-                if issubclass(ssl.SSLContext, type(self._tls)):
+                is_gevent = ssl.SSLContext.__module__.startswith("gevent.")
+                if is_gevent and issubclass(ssl.SSLContext, type(self._tls)):
                     # If gevent has patched since the context was made, only its subclass can wrap a socket.
                     self._tls.__class__ = ssl.SSLContext
                 self._server = secure = self._tls.wrap_socket(
