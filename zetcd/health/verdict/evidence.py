@@ -122,9 +122,7 @@ def backup_findings(roster: Roster) -> Iterator[Finding]:
     }
     yield from _suspect_folders(archives, roster)
     yield from _dispute(archives, roster)
-    seen = next((each for each in archives.values() if each.replaced_folder), None)
-    if seen and _may_choose(archives):
-        yield rivalry_finding(seen.replaced_folder, seen.latest_folder, seen.own_folder)
+    yield from _rivalry(archives)
     if not roster.has_quorum or roster.is_stalled:
         # Archive lag is misleading while the cluster cannot commit, because it includes uncommitted entries.
         return
@@ -155,6 +153,19 @@ def _may_choose(archives: dict[MemberHealth, ArchiveCondition]) -> bool:
     """Return whether ``backup choose`` is safe. Members that use different folders may have different entries."""
     folders = {e.own_folder or e.disputed_line for e in archives.values() if not e.silent_seconds}
     return len(folders - {""}) <= 1 and not any(each.is_suspect for each in archives.values())
+
+
+def _rivalry(archives: dict[MemberHealth, ArchiveCondition]) -> Iterator[Finding]:
+    seen = next((each for each in archives.values() if each.replaced_folder), None)
+    if seen is None:
+        return
+    found = rivalry_finding(seen.replaced_folder, seen.latest_folder, seen.own_folder)
+    own_folders = {each.own_folder or each.disputed_line for each in archives.values()}
+    if _may_choose(archives):
+        yield found
+    elif not {seen.replaced_folder, seen.latest_folder} <= own_folders:
+        # One of the folders is another cluster's, so only the step that chooses a folder is unsafe.
+        yield replace(found, steps=found.steps[:1])
 
 
 def _suspect_folders(

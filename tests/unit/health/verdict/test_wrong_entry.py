@@ -87,3 +87,14 @@ def test_no_folder_is_recommended_while_the_members_own_entries_may_differ(
     found = findings(archives("a-1"), odd, {})
     assert found[0].code == "backup-disputed"
     assert any("backup choose" in each for each in commands(found)) == may_choose
+
+
+@pytest.mark.parametrize(
+    ("own", "latest", "is_reported"),
+    [("a-1", "a-3", True), ("a-2", "a-3", True), ("a-2", "a-2", False)],
+)
+def test_a_suspect_folder_hides_no_second_cluster(own, latest, is_reported):
+    suspect = archives(own, is_suspect=True, replaced_folder="a-1", latest_folder=latest)
+    found = findings(archives("a-1"), suspect, {})
+    assert ("replaced-cluster-active" in [each.code for each in found]) == is_reported
+    assert not any("backup choose" in each for each in commands(found))
