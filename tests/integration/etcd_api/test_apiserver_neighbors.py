@@ -78,6 +78,7 @@ def lag_of_write(apiserver, name, size):
         pytest.param(0, [KEY], id="stalled-other"),
         pytest.param(20_000, [KEY], id="trickling-other"),
         pytest.param(0, [b"%d" % at for at in range(40)], id="stalled-many"),
+        pytest.param(20_000, [b"%d" % at for at in range(40)], id="trickling-many"),
         pytest.param(0, [OWN_KEY], id="stalled-same"),
         pytest.param(20_000, [OWN_KEY], id="trickling-same"),
     ],

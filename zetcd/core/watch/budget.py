@@ -43,6 +43,13 @@ class Budget:
     def is_crowded(self) -> bool:
         return self.level() >= CROWDED_LEVEL
 
+    def range_bytes(self) -> int:
+        """Return how much of the reserve one range's watchers may take: half of it, or the rest if that is less."""
+        return min(self.bytes_max // LEVELS // 2, self.bytes_max - self.used_bytes)
+
+    def is_reserve_low(self) -> bool:
+        return self.range_bytes() < self.bytes_max // LEVELS // 2
+
     def small_bytes(self, sessions_count: int) -> int:
         """Return the size up to which a response is neither split nor held back because of other sessions."""
         return self.bytes_max // 4 // max(1, sessions_count)

@@ -223,8 +223,8 @@ class Stream:
         count = len(gateway.sessions)
         keeps_up = session.is_live and not session.is_slow
         reserve_bytes = gateway.budget.bytes_max // LEVELS
-        # The watchers of one range may all have stopped reading, so they get the reserve only if half of it is enough.
-        has_reserve = keeps_up and size * (fan_out - 1) < reserve_bytes // 2
+        # The watchers of one range may all be slow, so they must leave room for ranges that have fewer watchers.
+        has_reserve = keeps_up and size * (fan_out - 1) < gateway.budget.range_bytes()
         has_turn = keeps_up or not gateway.wanted_bytes or size <= gateway.small_bytes()
         if has_turn and gateway.budget.admits(
             size, session.unread_bytes, count, has_reserve=has_reserve

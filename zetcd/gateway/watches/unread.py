@@ -22,8 +22,8 @@ _CHECK_SECONDS_MIN: Final = 0.001
 _CHECK_SECONDS_MAX: Final = 1.0
 #: A client is slow if it takes longer than this to read its responses. It then loses only its precedence.
 _SLOW_SECONDS: Final = 5.0
-#: How long the whole budget must stand still before clients are dropped to make room. While the reserve lasts, only the
-#: watchers of a crowd's own range are waiting, so the crowd gets more time.
+#: How long the whole budget must stand still before clients are dropped to make room. While half of the reserve is left,
+#: only the watchers of a crowd's own range are waiting, so the crowd gets more time.
 _STANDSTILL_SECONDS: Final = 10.0
 _FULL_STANDSTILL_SECONDS: Final = 1.0
 
@@ -127,8 +127,7 @@ class UnreadResponses:
 
         Their pace does not matter, because healthy clients that share a thin link are as slow as any others.
         """
-        is_full = self.budget.level() >= LEVELS
-        seconds = _FULL_STANDSTILL_SECONDS if is_full else _STANDSTILL_SECONDS
+        seconds = _FULL_STANDSTILL_SECONDS if self.budget.is_reserve_low() else _STANDSTILL_SECONDS
         holders = [each for each in self._accounts.values() if each.counted_bytes > SHARE_BYTES_MIN]
         if any(each.pause_seconds < seconds for each in holders):
             return

@@ -85,6 +85,21 @@ def test_the_stalled_watchers_of_one_range_do_not_take_the_reserve():
     assert (revisions(stage, READER), revisions(stage, 30)) == ([3], [])
 
 
+@pytest.mark.parametrize(("group", "readers"), [(2, 1), (3, 2), (5, 1), (5, 3)])
+def test_a_crowd_on_many_ranges_leaves_room_for_a_range_with_fewer_watchers(group, readers):
+    stage, healthy = stage_with(()), range(1_000, 1_000 + readers)
+    keys = [b"%d." % each for each in range(200 // group)]
+    for at, key in enumerate(keys):
+        watch(stage, range(1 + at * group, 1 + (at + 1) * group), key)
+    watch(stage, healthy, b"b")
+    for key in (*keys, b"b"):
+        stage.put(key, bytes(12_500))
+        stage.settle()
+    read(stage, healthy)
+    assert revisions(stage, group * len(keys)) == []
+    assert [revisions(stage, each) for each in healthy] == [[len(keys) + 2]] * readers
+
+
 def test_a_second_watcher_on_each_session_does_not_open_the_reserve_to_a_crowd():
     stage = stage_with(STALLED)
     for each in STALLED:
