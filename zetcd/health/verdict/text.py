@@ -6,7 +6,7 @@ from collections.abc import Iterator, Sequence
 from itertools import groupby
 from typing import Final
 
-from zetcd.health.verdict import Finding, MemberHealth, Verdict
+from zetcd.health.verdict import Finding, MemberHealth, MemberState, Verdict
 from zetcd.health.words import mebibytes
 from zetcd.messages.request_text import printable
 
@@ -18,7 +18,9 @@ def verdict_text(verdict: Verdict) -> str:
     """Format a verdict as the output of ``zetcd status`` and ``zetcdctl status``."""
     parts = [[verdict.summary]]
     if verdict.members:
-        parts.append(table([_COLUMNS, *map(_row, verdict.members)]))
+        has_leader = any(each.is_leader for each in verdict.members)
+        rows = [_row(each, has_leader=has_leader) for each in verdict.members]
+        parts.append(table([_COLUMNS, *rows]))
     if verdict.compared_at:
         parts.append(
             [f"The members' data was last verified to be identical at {verdict.compared_at}."]
@@ -28,14 +30,15 @@ def verdict_text(verdict: Verdict) -> str:
     return "\n\n".join("\n".join(map(printable, lines)) for lines in parts) + "\n"
 
 
-def _row(member: MemberHealth) -> tuple[str, ...]:
+def _row(member: MemberHealth, *, has_leader: bool) -> tuple[str, ...]:
     role = "leader" if member.is_leader else "learner" if member.is_learner else "voter"
     expires = min((each.expires for each in member.certificates), default=_NOT_KNOWN)
     return (
         printable(member.name) or _NOT_KNOWN,
         member.id,
         role,
-        member.state,
+        # Earlier releases could not decode a new state, so only the table has this one.
+        "leaderless" if member.state is MemberState.OK and not has_leader else member.state,
         _NOT_KNOWN if member.is_version_assumed else printable(member.version) or _NOT_KNOWN,
         _NOT_KNOWN if member.lag is None else str(member.lag),
         _store(member),
