@@ -412,13 +412,14 @@ def test_the_etcd_port_needs_no_scheme(cluster, capsys):
 
 
 @pytest.mark.parametrize("protocol", ["native_port", "client_port"])
-def test_a_timeout_of_zero_means_what_it_means_to_etcdctl(cluster, protocol, capsys):
+def test_a_timeout_of_zero_means_what_it_means_to_etcdctl(cluster, protocol, capsys, monkeypatch):
     flags = ["--endpoints", f"127.0.0.1:{getattr(cluster.nodes[0], protocol)}"]
     flags += [f"--{each}=0s" for each in ("dial-timeout", "keepalive-time", "keepalive-timeout")]
     assert run([*flags, "--command-timeout=1m", "put", "zero", protocol]) == 0
     assert run([*flags, "--command-timeout=0s", "put", "zero", "too late"]) == 1
     assert run([*flags, "--command-timeout=0s", "lease", "list"]) == 0
-    assert run([*flags, "--command-timeout=1m", "get", "zero", "--print-value-only"]) == 0
+    monkeypatch.setenv("ETCDCTL_COMMAND_TIMEOUT", "0s")
+    assert run([*flags, "get", "zero", "--print-value-only"]) == 0
     assert capsys.readouterr().out.endswith(f"\n{protocol}\n")
 
 

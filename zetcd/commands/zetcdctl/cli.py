@@ -465,6 +465,10 @@ def _record_json(context: click.Context, _option: click.Parameter, is_given: obj
 
 
 def _record_flag(context: click.Context, option: click.Parameter, value: object) -> None:
+    if option.name == "command_timeout" and value == 0:
+        # In etcdctl, this variable has no effect on most commands, so scripts can set it to zero.
+        source = context.get_parameter_source("command_timeout")
+        value = None if source is click.core.ParameterSource.ENVIRONMENT else value
     if value is not None:
         root = context.find_root()
         root.obj = root.obj or Cli()
