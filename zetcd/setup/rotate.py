@@ -109,7 +109,8 @@ def change_archive(host: Host, url: str = "", *, only_credentials: bool = False)
     if url:
         restore = f"zetcd init --restore recovery.secret --archive {shlex.quote(access.url)}"
         print_line(
-            f"Run this command on every member, and keep this line with the recovery file:\n  {restore}"
+            "Run the same zetcd rotate archive command on every other member.\n"
+            f"Do not run the following line now, but keep it with the recovery file:\n  {restore}"
         )
 
 
