@@ -68,6 +68,18 @@ class LoseMember(Fault):
 
 
 @dataclass
+class KillLeader(LoseMember):
+    """Kills the leader, and starts it again without slow syncs, so that a run has time for many elections."""
+
+    def heal(self, stage: Stage) -> None:
+        with contextlib.ExitStack() as stack:
+            if disk := self._victim.slow_disk:
+                stack.callback(disk.delay, disk.delay_ms())
+                disk.delay(0)
+            self._victim.start_serving()
+
+
+@dataclass
 class ResetLink(Fault):
     """All connections between the leader and a follower are reset, as by a firewall that restarts."""
 

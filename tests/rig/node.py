@@ -96,7 +96,7 @@ class Node:
         self.config_path = directory / "config.toml"
         self.device: Device | None = None
         self.cgroup: Cgroup | None = None
-        self._syncs: SlowDisk | None = None
+        self.slow_disk: SlowDisk | None = None
         self._hardware: list[str] = []
         self._resources = contextlib.ExitStack()
 
@@ -164,11 +164,11 @@ initial-cluster = "{initial_cluster}"
 
     def slow_syncs(self) -> SlowDisk:
         """Return the control of a delay, initially zero, that is added to each of the node's syncs."""
-        if self._syncs is None:
+        if self.slow_disk is None:
             self.directory.mkdir(parents=True, exist_ok=True)
-            self._syncs = SlowDisk(self.directory / "sync-delay")
-            self._hardware += self._syncs.command()
-        return self._syncs
+            self.slow_disk = SlowDisk(self.directory / "sync-delay")
+            self._hardware += self.slow_disk.command()
+        return self.slow_disk
 
     def limit_memory(self, limit_bytes: int, shared_bytes: int = 0) -> Cgroup:
         """Run the node in a memory cgroup. With ``shared_bytes``, it has its own ``/dev/shm``, as in a container."""

@@ -6,7 +6,7 @@ import random
 
 from tests.rig.clients import Caller, callers
 from tests.rig.conditions import CONDITIONS
-from tests.rig.events import JoinLearner, LoseMember, PowerLoss, ResetLink, SaveSnapshot
+from tests.rig.events import JoinLearner, KillLeader, LoseMember, PowerLoss, ResetLink, SaveSnapshot
 from tests.rig.judge import Judge
 from tests.rig.run import Scenario
 from tests.rig.stories import LargeValue
@@ -25,7 +25,7 @@ JUDGE = Judge(
 _WORKLOAD = Caller(interval=0.4, deadline=5, ttl=5, leases=4, replaces=True)
 #: Each event, how often it happens in a run, and the member at which the clients that know all members start.
 EVENTS = {
-    "leader-killed": (LoseMember("killed"), 10, 0),
+    "leader-killed": (KillLeader(), 10, 0),
     "leader-frozen": (LoseMember("frozen"), 5, 0),
     "leader-stopped": (LoseMember("stopped"), 3, 0),
     "link-reset": (ResetLink(), 5, 0),
