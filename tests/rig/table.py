@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import random
+from dataclasses import replace
 
 from tests.rig.clients import Caller, callers
 from tests.rig.conditions import CONDITIONS
@@ -45,6 +46,10 @@ CELLS = {
     for name, (event, strikes, first) in EVENTS.items()
     for condition, faults in CONDITIONS.items()
 }
+# Calls on the link that the value fills would favour a system that makes room by dropping its watchers.
+CELLS["large-value/thin-link"] = replace(
+    CELLS["large-value/thin-link"], clients=callers(_WORKLOAD, one=(2,), all=(0, 2))
+)
 
 
 def matching(words: list[str]) -> list[str]:
