@@ -22,8 +22,8 @@ _CHECK_SECONDS_MIN: Final = 0.001
 _CHECK_SECONDS_MAX: Final = 1.0
 #: A client is slow if it takes longer than this to read its responses. It then loses only its precedence.
 _SLOW_SECONDS: Final = 5.0
-#: How long the whole budget must stand still before clients are dropped to make room. While half of the reserve is left,
-#: only the watchers of a crowd's own range are waiting, so the crowd gets more time.
+#: How long the whole budget must stand still before clients are dropped to make room. While half of the reserve is
+#: left, only the watchers of a crowd's own range are waiting, so the crowd gets more time.
 _STANDSTILL_SECONDS: Final = 10.0
 _FULL_STANDSTILL_SECONDS: Final = 1.0
 
