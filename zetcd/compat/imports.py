@@ -87,6 +87,7 @@ MOVED = {
 SPLIT = {
     "zetcd.actors.parts": ("zetcd.compat.untyped_handlers",),
     "zetcd.core.membership.versions": ("zetcd.compat.old_peers",),
+    "zetcd.core.mvcc.range": ("zetcd.compat.list_counts",),
     "zetcd.gateway.etcd.endpoints": ("zetcd.gateway.etcd.console_files",),
     "zetcd.offline.lone_member": ("zetcd.health.survivor",),
     "zetcd.runtime.files.log_storage": ("zetcd.runtime.files.log_options",),

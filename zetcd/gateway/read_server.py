@@ -31,7 +31,7 @@ from zetcd.core.mvcc.backend import Backend, BackendSize
 from zetcd.core.mvcc.budget import Meter, response_bytes
 from zetcd.core.mvcc.encoded_keys import EncodedKeys
 from zetcd.core.mvcc.key_blocks import KeyBlocks
-from zetcd.core.mvcc.range import ListCounts, execute_range, needs_all_keys
+from zetcd.core.mvcc.range import execute_range, needs_all_keys
 from zetcd.core.mvcc.recent import RecentKeys
 from zetcd.core.mvcc.state import StoreState, load_state
 from zetcd.core.mvcc.view import View
@@ -143,7 +143,6 @@ class ReadServer:
         self._backend = backend
         self._serving_state.record_store(None if backend is None else self.applied_index())
         self._blocks = KeyBlocks()
-        self._context.list_counts = ListCounts()
         self._context.recent = RecentKeys()
         self._context.encoded = None if self._encode_key is None else EncodedKeys(self._encode_key)
 

@@ -10,6 +10,9 @@ For example, if blocks start at keys a, f and m, the range [c, z) is counted as 
     now             scan from c to f, add the stored count of block f, then scan from m to z
     at revision 8   the same, but block f is also scanned if it changed at revision 9
 
+A count at a revision never changes, so a reader keeps a copy of the blocks for each revision at which it counts
+(`KeyBlocks.at`). It scans only the blocks that had changed before it made the copy, and each of them only once.
+
 `KeyCounts` (`zetcd.core.mvcc.key_count`) maintains the counts. It also records, in the META table, the last log entry
 that the counts reflect. Version 0.1.0 does not maintain the counts. If the recorded entry is not the last one applied,
 version 0.1.0 has since written to the store, and the counts are ignored.
@@ -40,6 +43,11 @@ COUNTED_AT: Final = struct.Struct(">QQ")
 #: Layout of a block's record: number of live keys, number of index keys, and revision of the last change.
 BLOCK: Final = struct.Struct(">qQQ")
 
+#: The total size of a reader's copies, in blocks. They take at most 8 MiB, unless keys are longer than 60 bytes.
+_PAST_BLOCKS_MAX: Final = 65_536
+#: The memory that an empty copy takes, in blocks.
+_COPY_BLOCKS: Final = 16
+
 #: All values of the flags byte that mark an entry as a tombstone.
 _DEAD_FLAGS: Final = bytes([flags for flags in range(256) if flags & TOMBSTONE])
 
@@ -57,10 +65,13 @@ class KeyBlocks:
     bound.
     """
 
-    __slots__ = ("_changed", "_live", "_sizes", "_starts", "_version")
+    __slots__ = ("_changed", "_live", "_past", "_past_blocks", "_sizes", "_starts", "_version")
 
     def __init__(self) -> None:
         self._forget()
+        #: The copy for each revision and range end, and its initial size. The least recently used comes first.
+        self._past: dict[tuple[Revision, bytes | None], tuple[KeyBlocks, int]] = {}
+        self._past_blocks = 0
 
     def _forget(self) -> None:
         #: The version number of the loaded counts, or 0 if there are no valid counts.
@@ -91,6 +102,39 @@ class KeyBlocks:
         self._live = list(numbers[::3])
         self._sizes = list(numbers[1::3])
         self._changed = list(numbers[2::3])
+
+    def at(self, revision: Revision | None, start: bytes, stop: bytes | None) -> KeyBlocks:
+        """Return the blocks with which to count ``[start, stop)`` at ``revision``."""
+        first = bisect_right(self._starts, start) - 1
+        end = len(self._starts) if stop is None else bisect_left(self._starts, stop)
+        if revision is None or end - first < 2:
+            return self
+        copy, size = self._past.pop((revision, stop), (None, 0))
+        if copy is None or start < copy._starts[0]:
+            self._past_blocks += end - first + _COPY_BLOCKS - size
+            copy, size = self._copy(revision, first, end, stop), end - first + _COPY_BLOCKS
+            while self._past and self._past_blocks > _PAST_BLOCKS_MAX:
+                self._past_blocks -= self._past.pop(next(iter(self._past)))[1]
+        self._past[revision, stop] = copy, size
+        return copy
+
+    def _copy(self, revision: Revision, first: int, end: int, stop: bytes | None) -> KeyBlocks:
+        copy = _PastBlocks()
+        copy._starts = self._starts[first:end]
+        copy._live = [
+            self._live[at] if self._changed[at] <= revision else UNCOUNTED
+            for at in range(first, end)
+        ]
+        if stop is not None:
+            # The last block is cut off at the range's end.
+            copy._live[-1] = UNCOUNTED
+            copy._starts.append(stop)
+            copy._live.append(UNCOUNTED)
+        copy._changed = [0] * len(copy._live)
+        return copy
+
+    def record(self, start: bytes, end: bytes | None, live: int) -> None:
+        """Note the result of a scan of ``[start, end)``. Only a copy for one revision has a use for it."""
 
     def sum_full_blocks(
         self, place: bytes, stop: bytes | None, revision: Revision | None
@@ -142,3 +186,22 @@ class KeyBlocks:
     def _end(self, position: int) -> bytes | None:
         """Return a block's upper bound, or None for the last block."""
         return self._starts[position + 1] if position + 1 < len(self._starts) else None
+
+
+class _PastBlocks(KeyBlocks):
+    """The blocks of one range at one revision. Those that were uncounted are filled in as they are scanned."""
+
+    __slots__ = ()
+
+    def record(self, start: bytes, end: bytes | None, live: int) -> None:
+        """Store the count if the scan began with a block. If it ended earlier, the rest becomes a new block."""
+        position = bisect_right(self._starts, start) - 1
+        if self._starts[position] != start or self._live[position] != UNCOUNTED:
+            return
+        block_end = self._end(position)
+        if end == block_end:
+            self._live[position] = live
+        elif end is not None and (block_end is None or end < block_end):
+            self._starts.insert(position + 1, end)
+            self._live.insert(position, live)
+            self._changed.append(0)

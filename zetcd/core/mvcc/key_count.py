@@ -64,6 +64,10 @@ class KeyCounts(KeyBlocks):
     def refresh(self, transaction: ReadTransaction | WriteTransaction, state: StoreState) -> None:
         """Do nothing, because the writer's counts always match the open transaction."""
 
+    def at(self, revision: Revision | None, start: bytes, stop: bytes | None) -> KeyBlocks:
+        """Keep no copy, because the open transaction can still change its revision's keys, or be aborted."""
+        return self
+
     @property
     def total(self) -> int | None:
         """The number of live keys, or None while they are still being counted."""

@@ -12,7 +12,6 @@ from typing import Final
 
 from zetcd.common.scalars import Revision, Term
 from zetcd.core.mvcc.encoded_keys import EncodedKeys, fits_cache
-from zetcd.core.mvcc.index_key import has_plain_bounds
 from zetcd.core.mvcc.key_count import BLOCK_KEYS
 from zetcd.core.mvcc.key_scan import KeyScan
 from zetcd.core.mvcc.range_order import (
@@ -47,8 +46,6 @@ _SEARCH_WORK_MAX: Final = 512
 #: Maximum number of index keys to read per batch.
 _BATCH_KEYS_MAX: Final = 2_048
 
-#: Maximum number of page boundaries cached by `ListCounts`. A full cache uses at most 1 MiB.
-_LISTS_MAX: Final = 1_024
 #: The chunk size used by `execute_range`, in bytes.
 _FULL_READ_CHUNK_BYTES: Final = 16 * 1024 * 1024
 
@@ -103,33 +100,6 @@ class RangeChunk:
     visited: int = 0
 
 
-class ListCounts:
-    """Caches the number of remaining keys for paginated range reads.
-
-    As in etcd, each page reports how many keys remain. At an older revision, computing this count would require every
-    page to scan all blocks that have changed since that revision (`key_blocks`). However, the next page's count is
-    simply the current page's count minus the number of keys returned. The cache stores the counts for the latest
-    `_LISTS_MAX` page boundaries. It includes the start of each page as well as the end, because a client may request
-    the same page again.
-    """
-
-    __slots__ = ("_remaining",)
-
-    def __init__(self) -> None:
-        self._remaining: dict[tuple[Revision, bytes, bytes], int] = {}
-
-    def record(self, revision: Revision, key: bytes, range_end: bytes, left: int) -> None:
-        """Record ``left`` as the key count of ``[key, range_end)`` at ``revision``. Long keys are not cached."""
-        if has_plain_bounds(key, range_end):
-            self._remaining[revision, key, range_end] = left
-            if len(self._remaining) > _LISTS_MAX:
-                del self._remaining[next(iter(self._remaining))]
-
-    def remaining(self, revision: Revision, key: bytes, range_end: bytes) -> int | None:
-        """Return the cached number of keys in ``[key, range_end)`` at ``revision``, or None on a cache miss."""
-        return self._remaining.get((revision, key, range_end))
-
-
 class RangeCursor:
     """Reads a range incrementally at a fixed revision. Each step may use a different transaction.
 
@@ -142,9 +112,8 @@ class RangeCursor:
     def __init__(
         self,
         request: RangeRequest,
-        counts: ListCounts | None = None,
-        recent: RecentKeys | None = None,
         *,
+        recent: RecentKeys | None = None,
         is_pinned: bool = True,
         sort_bytes_max: int = SORT_BYTES_MAX,
         encoded: EncodedKeys | None = None,
@@ -153,7 +122,6 @@ class RangeCursor:
 
         Args:
             request: The request to execute. It must have passed `validation.check_range`.
-            counts: The cache of key counts, shared by all range reads on the store.
             recent: The cache of recently read keys, shared by all range reads on the store.
             is_pinned: Whether to pin the revision at the first step. If False, the store must not change between steps,
                 and a read at the current revision sees the changes in the open write transaction.
@@ -172,8 +140,6 @@ class RangeCursor:
         self._needs_all = needs_all_keys(request)
         is_sorted = self._needs_all and request.sort_target is not SortTarget.KEY
         self._sorted = SortedKeys(reading, request) if is_sorted else None
-        is_list = not (self._needs_all or is_descending or request.count_only)
-        self._counts = counts if is_list else None
         self._encoded = None if is_sorted else encoded
         #: The encoded key-value pairs produced by the latest step.
         self.encoded_kvs: list[bytes] = []
@@ -182,7 +148,6 @@ class RangeCursor:
         #: Keys that have been selected for the response, but whose values have not been read yet.
         self._selected: list[IndexHit] = []
         self._returned_count = self._encoded_total = 0
-        self._last_key = b""
         self._is_counting = request.count_only
         self._has_more = False
 
@@ -286,8 +251,6 @@ class RangeCursor:
         del self._selected[:count]
         reading.work += count
         self._returned_count += count
-        if count:
-            self._last_key = found[count - 1][0]
         return tuple(kvs)
 
     def _encode(self, encoded: EncodedKeys, found: list[IndexHit], bytes_max: int) -> None:
@@ -333,25 +296,14 @@ class RangeCursor:
         """Count the remaining keys, visiting at most ``keys_max`` of them, and return a chunk with ``kvs``."""
         request = self._request
         scan = self._current_scan()
-        counts = self._counts
-        count = None
-        if counts is not None and not scan.is_done:
-            count = counts.remaining(self.revision, request.key, request.range_end)
-        if count is None:
-            if not scan.is_done:
-                scan.skip(keys_max)
-            if not scan.is_done:
-                return RangeChunk(
-                    kvs, is_last=False, count=0, more=False, visited=self._reading.work
-                )
-            count = scan.live_count
+        if not scan.is_done:
+            scan.skip(keys_max)
+        if not scan.is_done:
+            return RangeChunk(kvs, is_last=False, count=0, more=False, visited=self._reading.work)
+        count = scan.live_count
         more = self._has_more
         if not (self._needs_all or request.count_only):
             more = count > self._returned_count
-        if more and counts is not None:
-            counts.record(self.revision, request.key, request.range_end, count)
-            following = self._last_key + b"\0"
-            counts.record(self.revision, following, request.range_end, count - request.limit)
         return RangeChunk(kvs, is_last=True, count=count, more=more, visited=self._reading.work)
 
 

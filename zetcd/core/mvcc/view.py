@@ -5,15 +5,14 @@ the records later, after applying filters and limits.
 
 Reading a range of n keys takes O(n) time regardless of how much history each key has, because the index stores a key's
 newest entry first and any older revision can be found with a single seek. Deleted keys count toward n until they are
-compacted. Counting a range only scans a few hundred keys at its ends, plus any blocks that have changed since the
-requested revision (`key_blocks`).
+compacted. Counting a range only scans a few hundred keys at its ends, and once any blocks that had changed since
+the requested revision (`key_blocks`).
 """
 
 from __future__ import annotations
 
 import sys
 from collections.abc import Iterator, Sequence
-from itertools import islice
 from typing import Final, TypeAlias
 
 from zetcd.common.scalars import Revision
@@ -196,11 +195,12 @@ class View:
         """
         if stop is not None and stop <= start:
             return 0, None
-        blocks = self.blocks()
+        blocks = self.blocks().at(revision, start or FIRST, stop)
         total, place, end = blocks.sum_full_blocks(start or FIRST, stop, revision)
         while place is not None and keys_max > 0:
             keys = min(_COUNT_BATCH_KEYS, keys_max)
             counted, following = self._visit(place, end, revision, keys)
+            blocks.record(place, following or end, counted)
             total += counted
             keys_max -= keys
             if following is None and end != stop:
@@ -223,7 +223,7 @@ class View:
         entries, following = self.index.first_values(place, end, keys)
         if revision is None or not entries or min(entries) >= entry_bound(revision):
             return live_count(entries), following
-        newest = islice(self.index.scan(place, end), keys)
+        newest = iter(self.index.first_items(place, end, keys))
         return sum(1 for _ in self._live_at(newest, revision)), following
 
     def kvs(self, found: Sequence[IndexHit], *, keys_only: bool = False) -> tuple[KeyValue, ...]:

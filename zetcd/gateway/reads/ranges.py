@@ -69,8 +69,7 @@ class _Chunks:
         self._meter = meter
         self.cursor = RangeCursor(
             request,
-            context.list_counts,
-            context.recent,
+            recent=context.recent,
             sort_bytes_max=context.memory_bytes_max,
             encoded=encoded,
         )

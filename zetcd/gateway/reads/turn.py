@@ -11,7 +11,6 @@ from zetcd.common.scalars import Revision, Term
 from zetcd.config.sections import GatewayConfig
 from zetcd.core.mvcc.backend import ReadTransaction
 from zetcd.core.mvcc.encoded_keys import EncodedKeys
-from zetcd.core.mvcc.range import ListCounts
 from zetcd.core.mvcc.recent import RecentKeys
 from zetcd.core.mvcc.view import View
 from zetcd.messages.base import Message
@@ -119,7 +118,6 @@ class ReadIteration:
         self.unsplit_bytes_max = limits.write_response_bytes_max
         #: Whether the combined memory usage of all reads is high enough that they should flush their results early.
         self.is_memory_low = False
-        self.list_counts = ListCounts()
         self.recent = RecentKeys()
         #: The key encoder, or None if this gateway's protocol does not accept pre-encoded keys.
         self.encoded: EncodedKeys | None = None

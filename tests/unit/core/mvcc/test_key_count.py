@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+from functools import partial
 from itertools import pairwise
 from pathlib import Path
 from random import Random
@@ -12,13 +13,16 @@ from tests.doubles.backend import MemoryBackend
 from tests.unit.core.mvcc.small_store import SmallStore
 from zetcd.core.apply import Applier, ApplierOptions, Identity, initialise
 from zetcd.core.lease import Lessor
-from zetcd.core.mvcc import key_count
+from zetcd.core.mvcc import key_blocks, key_count
+from zetcd.core.mvcc import view as view_module
 from zetcd.core.mvcc.backend import Backend, Table
 from zetcd.core.mvcc.key_blocks import KeyBlocks
 from zetcd.core.mvcc.key_scan import KeyScan
+from zetcd.core.mvcc.range import RangeCursor
 from zetcd.core.mvcc.reading import ReadContext
 from zetcd.core.mvcc.state import load_state, save_state
 from zetcd.core.mvcc.view import View
+from zetcd.errors import Compacted
 from zetcd.messages.codec import decoder_of, encode
 from zetcd.messages.kv import (
     CompactionRequest,
@@ -45,6 +49,7 @@ class Store:
         self.backend: Backend = backend or MemoryBackend()
         initialise(self.backend, Identity(1, 1), ())
         self.blocks = KeyBlocks()
+        self.readers: list[KeyBlocks] = []
         self.restart()
 
     def restart(self) -> None:
@@ -75,6 +80,8 @@ class Store:
             state = load_state(transaction)
             state.consistent_index += 1
             save_state(transaction, state)
+        # No gateway outlives a change of release.
+        self.readers[:] = [KeyBlocks() for _ in self.readers]
 
     def check(self, random: Random) -> None:
         """Check range counts against a naive count, at both the current revision and an older one."""
@@ -152,6 +159,80 @@ def test_counts_are_those_of_a_plain_count(seed: int, monkeypatch: pytest.Monkey
     with store.backend.read() as transaction:
         live = len(list(View(transaction).live(b"\0", b"\0")))
     assert store.applier.key_counts.total == live
+
+
+def page(store, reader, request, between_steps=lambda: None):
+    """Return a page's keys and count, and the number of steps that it took."""
+    cursor, keys = RangeCursor(request), []
+    for steps in range(1, 1_000):
+        with store.backend.read() as transaction:
+            view = View(transaction, blocks=reader())
+            chunk = cursor.next_chunk(view, keys_max=512, bytes_max=1 << 20)
+        keys += [kv.key for kv in chunk.kvs]
+        if chunk.is_last:
+            return keys, chunk.count, steps
+        between_steps()
+    raise AssertionError("the page does not end")
+
+
+@pytest.mark.slow
+@pytest.mark.interpreted
+@pytest.mark.parametrize("seed", range(12))
+def test_pages_from_any_reader_have_the_plain_count_whatever_happens_between_them(
+    seed, monkeypatch
+):
+    monkeypatch.setattr(key_count, "BLOCK_KEYS", 8)
+    monkeypatch.setattr(key_count, "_BLOCK_KEYS_MAX", 16)
+    monkeypatch.setattr(view_module, "_COUNT_BATCH_KEYS", 5)
+    monkeypatch.setattr("zetcd.core.mvcc.key_scan._PAST_KEYS_MAX", 23)
+    monkeypatch.setattr(key_blocks, "_PAST_BLOCKS_MAX", 150)
+    random, store, readers = Random(seed), Store(), [KeyBlocks() for _ in range(3)]
+    store.readers = readers
+    store.apply(*(PutRequest(key(random)) for _ in range(200)))
+    store.finish()
+    lists = []
+    for _ in range(200):
+        if len(lists) < 3:
+            begin, end = sorted((key(random), key(random)))
+            begin, end = random.choice([(begin, end), (begin, b"\0"), (b"\0", b"\0")])
+            with store.backend.read() as transaction:
+                view = View(transaction)
+                oldest, newest = max(1, view.state.compact_revision), view.state.current_revision
+                revision = random.choice([newest, random.randint(oldest, newest)])
+                lists.append(
+                    (begin, end, revision, [k for k, _ in view.live(begin, end, revision)])
+                )
+        begin, end, revision, left = lists.pop(random.randrange(len(lists)))
+        request = RangeRequest(begin, end, random.randint(1, 20), revision)
+        try:
+            keys, total, _ = page(
+                store, partial(random.choice, readers), request, partial(change, store, random)
+            )
+        except Compacted:
+            assert revision < store.applier.state.compact_revision
+            continue
+        assert (keys, total) == (left[: request.limit], len(left))
+        if total > len(keys):
+            lists.append((keys[-1] + b"\0", end, revision, left[len(keys) :]))
+        change(store, random)
+
+
+def test_a_reader_scans_the_blocks_that_have_changed_once_for_a_revision(tmp_path):
+    store, early, late = filled(tmp_path, 10_000), KeyBlocks(), KeyBlocks()
+    revision = store.applier.state.current_revision
+
+    def steps(blocks, first):
+        _, total, taken = page(
+            store, lambda: blocks, RangeRequest(b"%05d" % first, b"1", 10, revision)
+        )
+        assert total == 10_000 - first
+        return taken
+
+    assert steps(early, 0) == 1
+    store.apply(*(PutRequest(b"%05d+" % number) for number in range(0, 10_000, 100)))
+    assert steps(early, 30) == 1
+    assert steps(late, 10) > 4
+    assert [steps(late, first) for first in (10, 40, 5_000)] == [1, 1, 1]
 
 
 def filled(directory: Path, keys: int) -> Store:

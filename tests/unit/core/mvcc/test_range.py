@@ -11,7 +11,7 @@ from tests.unit.core.mvcc.small_store import SmallStore
 from zetcd.core.mvcc import range as range_module
 from zetcd.core.mvcc import view as view_module
 from zetcd.core.mvcc.index_key import PLAIN_BYTES_MAX
-from zetcd.core.mvcc.range import ListCounts, RangeCursor, execute_range
+from zetcd.core.mvcc.range import RangeCursor, execute_range
 from zetcd.errors import Compacted
 from zetcd.messages.kv import PutRequest, RangeRequest, RangeResponse, SortOrder, SortTarget
 
@@ -147,55 +147,6 @@ def test_a_cursor_counts_on_in_steps_beyond_its_limit(
     assert [len(chunk.kvs) for chunk in chunks] == [1, 0]
     assert [chunk.is_last for chunk in chunks] == [False, True]
     assert (chunks[-1].count, chunks[-1].more) == (5, True)
-
-
-@pytest.mark.interpreted
-def test_the_next_page_need_not_be_counted_again(
-    store: SmallStore, monkeypatch: pytest.MonkeyPatch
-) -> None:
-    monkeypatch.setattr(range_module, "COUNT_STEP_KEYS_MAX", 1)
-    counts = ListCounts()
-    page(store, RangeRequest(b"k", b"l", limit=2), counts)
-    # Writes made between pages do not appear in a list that reads an older revision.
-    store.put(b"k45")
-    store.delete(b"k5")
-    second = RangeRequest(b"k2\0", b"l", limit=2, revision=6)
-    assert page(store, second, counts) == ([b"k3", b"k4"], 3, True, 1)
-    # At a different revision, where k45 has replaced k5, the keys must be counted again. This takes an extra step.
-    newest = RangeRequest(b"k2\0", b"l", limit=1)
-    names, count, more, steps = page(store, newest, counts)
-    assert (names, count, more) == ([b"k3"], 3, True)
-    assert steps == 2
-    last = RangeRequest(b"k4\0", b"l", limit=2, revision=6)
-    assert page(store, last, counts) == ([b"k5"], 1, False, 1)
-
-
-@pytest.mark.interpreted
-def test_a_list_that_is_asked_for_again_need_not_be_counted_again(
-    store: SmallStore, monkeypatch: pytest.MonkeyPatch
-) -> None:
-    monkeypatch.setattr(range_module, "COUNT_STEP_KEYS_MAX", 1)
-    counts = ListCounts()
-    request = RangeRequest(b"k", b"l", limit=1)
-    *first, steps = page(store, request, counts)
-    assert first == [[b"k1"], 5, True]
-    assert steps > 1
-    assert page(store, request, counts) == (*first, 1)
-
-
-def page(
-    store: SmallStore, request: RangeRequest, counts: ListCounts
-) -> tuple[list[bytes], int, bool, int]:
-    """Return a range's keys, count and ``more`` flag, and the number of steps needed to read it."""
-    cursor = RangeCursor(request, counts)
-    names: list[bytes] = []
-    for steps in range(1, 100):
-        with store.view() as view:
-            chunk = cursor.next_chunk(view, keys_max=9, bytes_max=1000)
-        names += [kv.key for kv in chunk.kvs]
-        if chunk.is_last:
-            return names, chunk.count, chunk.more, steps
-    raise AssertionError("it does not end")
 
 
 @pytest.mark.parametrize("revision", [0, 5, 7])

@@ -12,7 +12,7 @@ from zetcd.messages.kv import KeyValue, RangeRequest
 
 
 def values(store: SmallStore, recent: RecentKeys, revision: int = 0) -> list[bytes]:
-    cursor = RangeCursor(RangeRequest(b"k", b"l", revision=revision), None, recent)
+    cursor = RangeCursor(RangeRequest(b"k", b"l", revision=revision), recent=recent)
     with store.view() as view:
         chunk = cursor.next_chunk(view, keys_max=100, bytes_max=100_000)
     return [kv.value for kv in chunk.kvs]
