@@ -143,6 +143,10 @@ class CollectingRangeRecipient(EncodedRangeRecipient):
         """Drop the parts that have been collected for a call."""
         raise NotImplementedError
 
+    def is_sizing(self, token: int) -> bool:
+        """Return whether a call's remaining parts are only measured. This stays true until `forget`."""
+        raise NotImplementedError
+
 
 class RangeStreamRecipient(EncodedRangeRecipient):
     """Marker class for the recipient of a streamed range, which etcd's client never retries."""

@@ -446,9 +446,11 @@ class ReadServer:
         request, iteration = pending.request, self._context
         meter = Meter(self._budget_of(pending))
         if isinstance(request, RangeRequest):
-            encoded = (
-                iteration.encoded if isinstance(pending.owner, EncodedRangeRecipient) else None
-            )
+            owner = pending.owner
+            if isinstance(owner, CollectingRangeRecipient):
+                is_sizing = partial(owner.is_sizing, pending.request_id)
+                return ranges.read_range(iteration, request, meter, iteration.encoded, is_sizing)
+            encoded = iteration.encoded if isinstance(owner, EncodedRangeRecipient) else None
             return ranges.read_range(iteration, request, meter, encoded)
         if isinstance(request, TxnRequest):
             return ranges.read_txn(iteration, pending, request, meter)

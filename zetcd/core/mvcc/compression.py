@@ -76,6 +76,11 @@ def head_of(record: bytes) -> bytes:
     return record[_PREFIX_BYTES : _PREFIX_BYTES + HEADER_BYTES + key_length]
 
 
+def with_blank_value(record: bytes) -> bytes:
+    """Return an uncompressed record with the same head and size. Its value is arbitrary."""
+    return head_of(record).ljust(plain_size(record), b"\0")
+
+
 def plain_checksum(record: bytes) -> int:
     """Return the CRC32C of the uncompressed record."""
     if is_compressed(record):

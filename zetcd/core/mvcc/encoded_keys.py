@@ -98,10 +98,11 @@ class EncodedKeys:
     ) -> _Encoded:
         """Read and encode the keys in ``portion`` that are missing from ``known``. Return the first new encoding."""
         missing = [at for at in portion if known[at] is None]
-        for number, kv in enumerate(read_changes(reading, [found[at] for at in missing])):
+        kvs = read_changes(reading, [found[at] for at in missing], is_sizing=reading.is_sizing)
+        for number, kv in enumerate(kvs):
             at = missing[number]
             each = known[at] = _Encoded(self.encode(kv), len(kv.key) + len(kv.value))
-            if caches:
+            if caches and not reading.is_sizing:
                 self._add_to_cache(found[at][1], each)
         first = known[missing[0]]
         assert first is not None

@@ -174,6 +174,10 @@ class RangeCursor:
         count = self._current_scan().live_count
         return min(count, request.limit + 1) if is_limited_before_sorting(request) else count
 
+    def begin_sizing(self) -> None:
+        """Stop decompressing values for `encoded_kvs`, because the caller now needs only their sizes."""
+        self._reading.is_sizing = True
+
     def next_chunk(self, view: View, *, keys_max: int, bytes_max: int) -> RangeChunk:
         """Advance the read by one step and return the next chunk of the response.
 

@@ -72,11 +72,13 @@ def _passes(request: RangeRequest, entry: bytes) -> bool:
     )
 
 
-def read_changes(reading: ReadContext, found: list[IndexHit]) -> list[KeyValue]:
+def read_changes(
+    reading: ReadContext, found: list[IndexHit], *, is_sizing: bool = False
+) -> list[KeyValue]:
     """Read the key-value pairs for the given index entries. Only the first 12 bytes of each entry are needed."""
     changes = [_CHANGE.unpack_from(entry) for _, entry in found]
     places = [pack_key(MAIN_MAX - change[0], SUB_MAX - change[1]) for change in changes]
-    records = reading.view.records(found, places)
+    records = reading.view.records(found, places, is_sizing=is_sizing)
     return [
         decode_record(MAIN_MAX - change[0], record)
         for change, record in zip(changes, records, strict=True)

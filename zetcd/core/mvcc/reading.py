@@ -18,7 +18,7 @@ SORT_BYTES_MAX: Final = 256 * 1024 * 1024
 class ReadContext:
     """The state of a multi-step read. Each step may use a different transaction."""
 
-    __slots__ = ("held_bytes", "revision", "sort_bytes_max", "view", "work")
+    __slots__ = ("held_bytes", "is_sizing", "revision", "sort_bytes_max", "view", "work")
 
     def __init__(self, sort_bytes_max: int = SORT_BYTES_MAX) -> None:
         """Initialize the read. The caller must set ``view`` before each step."""
@@ -29,4 +29,6 @@ class ReadContext:
         self.work = 0
         #: The amount of memory retained between steps for sorting.
         self.held_bytes = 0
+        #: Whether the caller needs only the sizes of the encoded keys, whose values may then be blank.
+        self.is_sizing = False
         self.sort_bytes_max = sort_bytes_max

@@ -17,7 +17,7 @@ from typing import Final, TypeAlias
 
 from zetcd.common.scalars import Revision
 from zetcd.core.mvcc.backend import ReadTable, ReadTransaction, Table, WriteTransaction
-from zetcd.core.mvcc.compression import head_of
+from zetcd.core.mvcc.compression import head_of, with_blank_value
 from zetcd.core.mvcc.index_key import PLAIN_BYTES_MAX, has_plain_bounds, index_key, scan_bounds
 from zetcd.core.mvcc.key_blocks import FIRST, KeyBlocks, live_count
 from zetcd.core.mvcc.recent_changes import RecentChanges
@@ -262,9 +262,18 @@ class View:
         self._check(key, entry, record)
         return record
 
-    def records(self, found: Sequence[IndexHit], record_keys: Sequence[bytes]) -> list[bytes]:
-        """Read the records at ``record_keys`` and verify them against the index entries in ``found``."""
-        records = self.rev.get_many(record_keys)
+    def records(
+        self, found: Sequence[IndexHit], record_keys: Sequence[bytes], *, is_sizing: bool = False
+    ) -> list[bytes]:
+        """Read the records at ``record_keys`` and verify them against the index entries in ``found``.
+
+        With ``is_sizing``, nothing is decompressed, and only the lengths of the values are right.
+        """
+        if is_sizing:
+            stored = self.rev.left_compressed().get_many(record_keys)
+            records = [with_blank_value(each) for each in stored]
+        else:
+            records = self.rev.get_many(record_keys)
         for at, (key, entry) in enumerate(found):
             self._check(key, entry, records[at])
         return records

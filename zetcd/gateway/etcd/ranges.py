@@ -1,8 +1,9 @@
 """Sends range responses, which may be too large to hold in the gateway's memory.
 
 gRPC messages are length-prefixed, so a range response cannot be sent until its size is known. A response is buffered
-if it fits within the limits below. Otherwise, the range is read twice. The first pass only computes the size, and the
-second pass reads at the same revision and sends each part as it goes, so it only needs memory for one part and a queue.
+if it fits within the limits below. Otherwise, the rest of the range is read twice. The first pass only computes its
+size, without decompressing values. The second pass reads at the same revision and sends each part as it goes, so it
+only needs memory for one part and a queue. It begins after the buffered keys, unless the call is sorted or uses HTTP.
 
 A compaction during the first pass restarts the read. If it happens during the second pass of a gRPC call, the message
 is padded to its declared length so that the client can read the error status that follows. HTTP sends the status before
@@ -21,7 +22,6 @@ from typing import Final, cast
 
 import msgspec
 
-from zetcd.common.scalars import Revision
 from zetcd.common.varint import varint
 from zetcd.core.mvcc.range_order import is_filtered
 from zetcd.errors import (
@@ -36,6 +36,7 @@ from zetcd.gateway.etcd.call_transport import CallTransport
 from zetcd.gateway.etcd.key_messages import kv_chunks, range_end
 from zetcd.gateway.etcd.large_responses import MESSAGE_BYTES_MAX, LargeResponses, too_large
 from zetcd.gateway.etcd.outbox import Job, Outbox
+from zetcd.gateway.etcd.proto import rpc_pb2 as pb
 from zetcd.gateway.etcd.replies import Recipient
 from zetcd.gateway.etcd.responses import ResponseEncoder
 from zetcd.gateway.etcd.statuses import status_of
@@ -87,8 +88,14 @@ class _CollectedParts:
     """The parts of a range response that have been collected so far."""
 
     size: int = 0
-    #: The buffered chunks, or None if they have exceeded the size limit. After that, only their total size is tracked.
-    chunks: list[bytes] | None = field(default_factory=list)
+    #: The buffered parts, which are the first ones, and their size and number of keys.
+    chunks: list[bytes] = field(default_factory=list)
+    buffered_bytes: int = 0
+    buffered_count: int = 0
+    #: The last buffered key-value pair, encoded.
+    last: bytes = b""
+    #: Whether a part has exceeded the size limit. From then on, only the total size is tracked.
+    is_sizing: bool = False
 
 
 class RangeResponder(CollectingRangeRecipient):
@@ -122,24 +129,36 @@ class RangeResponder(CollectingRangeRecipient):
         size = sum([len(chunk) for chunk in chunks])
         collected.size += size
         pending.parts_bytes = collected.size
-        if collected.chunks is not None:
+        if collected.is_sizing or not chunks:
+            return True
+        if self._can_buffer(collected.size, size):
             collected.chunks.append(b"".join(chunks))
+            collected.buffered_bytes += size
+            collected.buffered_count += len(chunks)
+            collected.last = chunks[-1]
             self._buffered_bytes += size
-            if not self._can_buffer(collected.size):
-                self._buffered_bytes -= collected.size
-                collected.chunks = None
+        elif _can_continue(pending):
+            collected.is_sizing = True
+        else:
+            self._buffered_bytes -= collected.buffered_bytes
+            self._collected[pending.request_id] = _CollectedParts(collected.size, is_sizing=True)
         return True
 
-    def _can_buffer(self, size: int) -> bool:
+    def is_sizing(self, token: int) -> bool:
+        collected = self._collected.get(token)
+        return collected is not None and collected.is_sizing
+
+    def _can_buffer(self, size: int, added: int) -> bool:
+        """Return whether a response may grow by ``added`` bytes to ``size``."""
+        buffered_bytes = self._buffered_bytes + added
         if size <= BUFFERED_BYTES_MAX:
-            return self._buffered_bytes <= TOTAL_BUFFERED_BYTES_MAX + self._large_bytes_max // 2
-        held_bytes = self._buffered_bytes + self._outbox.stream_bytes
-        return max(held_bytes, 2 * size) <= self._large_bytes_max
+            return buffered_bytes <= TOTAL_BUFFERED_BYTES_MAX + self._large_bytes_max // 2
+        return max(buffered_bytes + self._outbox.stream_bytes, 2 * size) <= self._large_bytes_max
 
     def _take_collected(self, token: int) -> _CollectedParts | None:
         collected = self._collected.pop(token, None)
-        if collected is not None and collected.chunks is not None:
-            self._buffered_bytes -= collected.size
+        if collected is not None:
+            self._buffered_bytes -= collected.buffered_bytes
         return collected
 
     def on_response(self, pending: Pending, response: Message) -> None:
@@ -156,14 +175,14 @@ class RangeResponder(CollectingRangeRecipient):
         end = b"".join([*kv_chunks(response), range_end(response)])
         total = len(header) + collected.size + len(end)
         self._traffic.sent(pending, total)
-        if collected.chunks is not None:
+        if not collected.is_sizing:
             self._send_buffered(token, [header, *collected.chunks, end], total)
             return
         if total > MESSAGE_BYTES_MAX:
             self._transport.finish(token, too_large(total))
             return
         self.read_twice_count += 1
-        send_parts = partial(self._send_parts, pending, response.header.revision, header, total)
+        send_parts = partial(self._send_parts, pending, response, collected, total)
         if token < HTTP_TOKENS:
             send_parts()
             return
@@ -181,14 +200,22 @@ class RangeResponder(CollectingRangeRecipient):
         self._transport.begin_message(token, total)
         self._outbox.send_whole(token, parts)
 
-    def _send_parts(self, pending: Pending, revision: Revision, header: bytes, total: int) -> None:
-        """Send the response's length prefix, then read the range again at ``revision`` and send its keys."""
+    def _send_parts(
+        self, pending: Pending, last: RangeResponse, collected: _CollectedParts, total: int
+    ) -> None:
+        """Send the response's length prefix and its buffered keys, then read the others again and send them."""
         token, request = pending.request_id, cast(RangeRequest, pending.request)
+        header = self._responses.header(last.header)
         self._transport.begin_message(token, total)
-        self._outbox.send_part(token, header)
-        revision = request.revision if request.revision > 0 else revision
-        again = msgspec.structs.replace(request, revision=revision, serializable=True)
-        responder = SecondPassResponder(self._outbox, total - len(header))
+        for part in (header, *collected.chunks):
+            self._outbox.send_part(token, part)
+        again = msgspec.structs.replace(
+            _without_buffered(request, collected),
+            revision=request.revision if request.revision > 0 else last.header.revision,
+            serializable=True,
+        )
+        left = total - len(header) - collected.buffered_bytes
+        responder = SecondPassResponder(self._outbox, left, range_end(last))
         self._resubmit(token, again, responder, pending.credentials)
 
     def failed(self, pending: Pending, error: ZetcdError) -> None:
@@ -200,11 +227,28 @@ class RangeResponder(CollectingRangeRecipient):
         self._take_collected(token)
 
 
+def _can_continue(pending: Pending) -> bool:
+    """Return whether a second pass can begin after the buffered keys."""
+    request = cast(RangeRequest, pending.request)
+    is_by_key = request.sort_target is SortTarget.KEY
+    is_ascending = request.sort_order is not SortOrder.DESCEND
+    return is_by_key and is_ascending and pending.request_id < HTTP_TOKENS
+
+
+def _without_buffered(request: RangeRequest, collected: _CollectedParts) -> RangeRequest:
+    if not collected.chunks:
+        return request
+    last_key = pb.RangeResponse.FromString(collected.last).kvs[0].key
+    limit = request.limit - collected.buffered_count if request.limit > 0 else 0
+    return msgspec.structs.replace(request, key=last_key + b"\0", limit=limit)
+
+
 class SecondPassResponder(EncodedRangeRecipient):
     """The second pass over a large range. Sends the keys after the length prefix has gone out."""
 
-    def __init__(self, outbox: Outbox, left: int) -> None:
-        """Prepare to send exactly ``left`` more bytes."""
+    def __init__(self, outbox: Outbox, left: int, end: bytes) -> None:
+        """Prepare to send exactly ``left`` more bytes. They finish with ``end``, which has the whole range's count."""
+        self._end = end
         self._outbox = outbox
         self._left = left
 
@@ -222,7 +266,7 @@ class SecondPassResponder(EncodedRangeRecipient):
     def on_response(self, pending: Pending, response: Message) -> None:
         """Send the final part, or fail the call if the total size does not match the length prefix."""
         response = cast(RangeResponse, response)
-        end = b"".join([*kv_chunks(response), range_end(response)])
+        end = b"".join([*kv_chunks(response), self._end])
         if self._left == len(end):
             self._outbox.send_part(pending.request_id, end)
             self._outbox.finish(pending.request_id)

@@ -6,7 +6,7 @@ memory and is subject to the size limit for in-memory responses.
 
 from __future__ import annotations
 
-from collections.abc import Generator, Iterator
+from collections.abc import Callable, Generator, Iterator
 from typing import Final
 
 from msgspec.structs import replace
@@ -94,11 +94,14 @@ def read_range(
     request: RangeRequest,
     meter: Meter,
     encoded: EncodedKeys | None = None,
+    is_sizing: Callable[[], bool] | None = None,
 ) -> Slices:
     """Read a range, sending it in parts if it is large. If ``encoded`` is set, parts may be `EncodedRange`s.
 
     As in etcd, the last key is sent in the final message. kube-apiserver stops reading the stream once its page is
     full, so it would otherwise never see the revision and count.
+
+    Once ``is_sizing`` returns True, the recipient only measures the remaining parts, so their values may be blank.
     """
     header = iteration.header()
     chunks = _Chunks(iteration, request, meter, encoded)
@@ -125,6 +128,8 @@ def read_range(
             size = response_bytes(kvs) + sum(map(len, encoded_kvs))
         held = chunks.cursor.held_bytes + size + _KEY_OBJECT_BYTES * count
         yield Slice(chunk.visited, part, is_last=False, held_bytes=held)
+        if is_sizing is not None and is_sizing():
+            chunks.cursor.begin_sizing()
 
 
 def _response(

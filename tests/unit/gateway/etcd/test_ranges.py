@@ -7,12 +7,15 @@ from __future__ import annotations
 
 import dataclasses
 import json
+from contextlib import closing
+from random import Random
 
 import pytest
 
 from tests.unit.gateway.etcd.stage import EtcdStage
 from tests.unit.gateway.stage import options_of
 from tests.unit.gateway.transport.grpc.peer import UNARY, Peer, call
+from zetcd.core.mvcc.compression import decompress_record
 from zetcd.errors import Code
 from zetcd.gateway.auth.failure_log import FailureLog
 from zetcd.gateway.etcd import ranges
@@ -33,6 +36,7 @@ from zetcd.messages.kv import (
     RangeResponse,
     ResponseHeader,
 )
+from zetcd.runtime.lmdb.backend import LmdbBackend
 
 HEADER = ResponseHeader(7, 3)
 PART_BYTES = ranges.BUFFERED_BYTES_MAX // 2
@@ -183,6 +187,51 @@ def test_a_list_beyond_the_buffer_is_read_twice_and_arrives_whole():
     whole = stage.call("KV/Range", pb.RangeRequest(**ALL), pb.RangeResponse)
     assert [kv.key for kv in whole.kvs if kv.value == value] == [b"k%06d" % n for n in range(count)]
     assert stage.gateway.facts()["read_twice"] == 1
+
+
+@pytest.mark.interpreted
+@pytest.mark.parametrize(
+    ("options", "is_once"),
+    [
+        ({}, True),
+        ({"limit": 85}, True),
+        ({"min_mod_revision": 9, "limit": 80}, True),
+        ({"sort_order": pb.RangeRequest.DESCEND}, False),
+        ({"sort_target": pb.RangeRequest.VALUE, "sort_order": pb.RangeRequest.ASCEND}, False),
+    ],
+    ids=str,
+)
+def test_a_list_beyond_the_buffer_has_the_keys_of_one_that_fits(
+    tmp_path, monkeypatch, options, is_once
+):
+    decompressed = []
+    monkeypatch.setattr(
+        "zetcd.runtime.lmdb.encoded_table.decompress_record",
+        lambda record: decompressed.append(record) or decompress_record(record),
+    )
+
+    def listed(buffer_bytes):
+        monkeypatch.setattr(ranges, "BUFFERED_BYTES_MAX", buffer_bytes)
+        (directory := tmp_path / str(buffer_bytes)).mkdir()
+        with closing(LmdbBackend(directory, map_bytes=1 << 26)) as backend:
+            with backend.write() as transaction:
+                transaction.convert(has_checksums=True)
+            monkeypatch.setattr("tests.unit.gateway.stage.MemoryBackend", lambda: backend)
+            stage = EtcdStage(options_of(fragment_bytes=65_536))
+            # These values are small enough for the cache, which must never hold a blank one.
+            values = [Random(at).randbytes(3_500).hex().encode() for at in range(100)]
+            stage.store(PutRequest(b"k%02d" % at, value) for at, value in enumerate(values))
+            decompressed.clear()
+            request = pb.RangeRequest(**ALL, **options)
+            whole = stage.call("KV/Range", request, pb.RangeResponse)
+            return whole, stage.gateway.facts()["read_twice"], len(decompressed)
+
+    whole, second_passes, usual = listed(2_000_000)
+    assert (second_passes, len(whole.kvs)) == (0, options.get("limit", 100))
+    same, second_passes, work = listed(280_000)
+    assert (same, second_passes) == (whole, 1)
+    # The part that does not fit into the buffer is read again.
+    assert work < 1.2 * usual or not is_once
 
 
 def test_a_stream_continues_as_soon_as_its_client_has_read():
