@@ -17,6 +17,7 @@ from zetcd.client.key_files import KeyFiles
 from zetcd.client.options import ClientOptions
 from zetcd.client.transport import not_connected
 from zetcd.client.web import TlsOptions, parse_web_address
+from zetcd.common.client_tls import client_context
 from zetcd.errors import InvalidArgument
 from zetcd.messages.client import FrameType, pack_frame
 
@@ -178,11 +179,7 @@ def tls_context(options: TlsOptions) -> ssl.SSLContext:
     Raises:
         InvalidArgument: a certificate or key file is unreadable or invalid.
     """
-    context = ssl.SSLContext(ssl.PROTOCOL_TLS_CLIENT)
-    context.set_alpn_protocols(["h2"])
-    # Go accepts an intermediate CA as a trust anchor, and accepts certificates without key identifiers.
-    context.verify_flags |= ssl.VERIFY_X509_PARTIAL_CHAIN
-    context.verify_flags &= ~ssl.VERIFY_X509_STRICT
+    context = client_context()
     if options.skips_verification:
         context.check_hostname = False
         context.verify_mode = ssl.CERT_NONE

@@ -10,7 +10,6 @@ import os
 import sys
 from importlib import import_module
 
-from zetcd.commands.zetcdctl.member_profile import is_named_etcdctl, member_profile
 from zetcd.commands.zetcdctl.quick_get import quick_get
 
 # Avoid importing `typing`, which would add milliseconds to the fast path for reads.
@@ -31,7 +30,7 @@ def __getattr__(name: str) -> object:
 def main() -> None:
     """Run zetcdctl with the arguments in ``sys.argv``."""
     arguments = sys.argv[1:]
-    code = None if member_profile() or is_named_etcdctl() else quick_get(arguments, os.environ)
+    code = quick_get(arguments, os.environ)
     if code is None:
         # Objects created during import live until the process exits, so garbage collection would be a waste of time
         # here.

@@ -1,68 +1,39 @@
-"""A fast path for reading a single key from an unencrypted native endpoint.
+"""A fast path for ``get KEY``, and for ``endpoint health`` over the etcd API.
 
-Scripts often run ``get`` in a loop, and importing click, pyzmq and msgspec takes longer than the rest of the command,
-so this module avoids them. It handles only the success case. If it encounters an unsupported flag, an error or a slow
-member, it prints nothing and falls back to the regular client. This is safe because reads can be retried. See
-docs/reference/protocol.md for the frame format.
+Scripts and probes repeat these commands, and importing click, pyzmq and msgspec takes longer than the rest of the
+command, so this path avoids them. It handles only the success case. If it encounters an unsupported flag, an error, an
+alarm or a slow member, it prints nothing and falls back to the regular client. This is safe because reads can be
+retried.
 """
 
 from __future__ import annotations
 
 import os
-import re
-import socket
-import struct
 import sys
 from collections.abc import Mapping, Sequence
 
-from zetcd import __version__
 from zetcd.commands.zetcdctl.exits import Exit
+from zetcd.commands.zetcdctl.quick_arguments import QuickCommand
 
 TYPE_CHECKING = False
 if TYPE_CHECKING:
-    from typing import BinaryIO, Final, TypeAlias
+    from typing import Final
 
-_Value: TypeAlias = "int | bytes | list[_Value]"
-
-_DEFAULT_ENDPOINT: Final = "127.0.0.1:2382"
-#: Matches only localhost and IP addresses, because a DNS lookup can block indefinitely.
-_ENDPOINT: Final = r"(?:tcp://)?(localhost|\d+\.\d+\.\d+\.\d+):(\d{1,5})"
-#: The timeout for each step. If the member takes longer, the command falls back to the full client, which supports
-#: failover.
+#: The timeout for each step of the native protocol. If the member takes longer, the command falls back to the full
+#: client, which supports failover.
 TIMEOUT_SECONDS: Final = 0.5
-_FRAME_BYTES_MAX: Final = 4 << 20
-#: The ZMTP 3.0 (RFC 23) greeting for the NULL security mechanism, and the frame flags.
-_GREETING: Final = (b"\xff" + bytes(8) + b"\x7f\x03\x00NULL").ljust(64, b"\0")
-_LONG, _COMMAND = 2, 4
-_READY: Final = b"\x05READY\x0bSocket-Type\0\0\0\x06DEALER"
-#: The native frame header: magic, major version, type, flags, request id and deadline.
-_HEADER: Final = struct.Struct(">BBBBQI")
-_HELLO = 1
-_WELCOME = 2
-_REQ = 3
-_RES = 4
-_GOAWAY = 12
-#: The MessagePack-encoded prefix of a ClientHello, which precedes the ``client`` field.
-_CLIENT_HELLO: Final = b"\x94\x78\x91\x00\x90"
-#: The MessagePack-encoded prefix of a RangeRequest, which precedes the key.
-_RANGE_REQUEST: Final = b"\x92\x01"
-_RANGE_RESPONSE_TAG: Final = 64
-#: Maps the type byte of a MessagePack integer to the size of its value.
-_INTEGERS: Final = {0xCC: 1, 0xCD: 2, 0xCE: 4, 0xCF: 8, 0xD0: 1, 0xD1: 2, 0xD2: 4, 0xD3: 8}
-#: Maps the type byte of a MessagePack byte string to the size of its length field.
-_BYTES: Final = {0xC4: 1, 0xC5: 2, 0xC6: 4}
+#: The timeout for all steps with all etcd API endpoints together. It is the most that a fallback can waste.
+GRPC_SECONDS: Final = 0.1
 
 
 def quick_get(arguments: Sequence[str], environment: Mapping[str, str]) -> int | None:
-    """Run a simple ``get`` command and return its exit code, or None if the full client is needed."""
+    """Run a simple command and return its exit code, or None if the full client is needed."""
     try:
-        address, key, is_value_only = _parse_arguments(arguments, environment)
-        found = _read(address, key)
+        lines = _lines(QuickCommand(arguments, environment))
     except (OSError, ValueError, IndexError, RecursionError):
         return None
     except KeyboardInterrupt:
         return Exit.INTERRUPTED
-    lines = [each for pair in found for each in (pair[1:] if is_value_only else pair)]
     try:
         sys.stdout.buffer.write(b"".join(each + b"\n" for each in lines))
         sys.stdout.buffer.flush()
@@ -75,101 +46,17 @@ def quick_get(arguments: Sequence[str], environment: Mapping[str, str]) -> int |
     return Exit.SUCCESS
 
 
-def _parse_arguments(
-    arguments: Sequence[str], environment: Mapping[str, str]
-) -> tuple[tuple[str, int], bytes, bool]:
-    """Parse a simple ``get`` command, raising ValueError for any other command.
+def _lines(command: QuickCommand) -> list[bytes]:
+    """Return the lines to print. Only the module for the command's protocol is imported."""
+    if command.scheme == "tcp":
+        from zetcd.commands.zetcdctl.quick_native import read  # noqa: PLC0415
 
-    Return the first endpoint, the key, and whether to print only the value.
-    """
-    variables = {name for name in environment if name.startswith("ETCDCTL_")}
-    endpoints = environment.get("ETCDCTL_ENDPOINTS", _DEFAULT_ENDPOINT)
-    words: list[str] = []
-    is_value_only = False
-    rest = iter(arguments)
-    for each in rest:
-        name, has_value, value = each.partition("=")
-        if name == "--endpoints":
-            endpoints = value if has_value else next(rest, "")
-        elif each == "--print-value-only" and words:
-            is_value_only = True
-        else:
-            words.append(each)
-    command, key = words
-    matches = [re.fullmatch(_ENDPOINT, each, re.ASCII) for each in endpoints.split(",")]
-    addresses = [(each[1], int(each[2])) for each in matches if each and 0 < int(each[2]) < 2**16]
-    is_plain = variables <= {"ETCDCTL_ENDPOINTS", "ETCDCTL_API"} and len(addresses) == len(matches)
-    if command != "get" or not key or key.startswith("-") or not is_plain:
-        raise ValueError("not a simple get command")
-    return addresses[0], os.fsencode(key), is_value_only
+        pair = read(*command.addresses[0], command.key, TIMEOUT_SECONDS)
+    else:
+        from zetcd.commands.zetcdctl.quick_grpc import QuickClient  # noqa: PLC0415
 
-
-def _read(address: tuple[str, int], key: bytes) -> list[tuple[bytes, bytes]]:
-    """Return a list containing the key-value pair, or an empty list if the key does not exist."""
-    host, port = address
-    client = f"zetcdctl/{__version__}".encode()
-    with socket.socket() as connection, connection.makefile("rb") as incoming:
-        connection.settimeout(TIMEOUT_SECONDS)
-        connection.setsockopt(socket.IPPROTO_TCP, socket.TCP_NODELAY, 1)
-        connection.connect(("127.0.0.1" if host == "localhost" else host, port))
-        connection.sendall(_GREETING)
-        greeting = incoming.read(len(_GREETING))
-        if greeting[:1] + greeting[12:17] != b"\xffNULL\0":
-            raise ValueError("not an unencrypted native endpoint")
-        connection.sendall(bytes([_COMMAND, len(_READY)]) + _READY)
-        if b"ROUTER" not in _receive(incoming):
-            raise ValueError("not a native endpoint")
-        connection.sendall(_frame(_HELLO, 0, _CLIENT_HELLO + bytes([0xD9, len(client)]) + client))
-        _body(incoming, _WELCOME)
-        connection.sendall(_frame(_REQ, 1, _RANGE_REQUEST + b"\xc6" + len(key).to_bytes(4) + key))
-        response, _ = _decode(_body(incoming, _RES), 0)
-        connection.sendall(_frame(_GOAWAY, 0, b""))
-    match response:
-        case [tag, _, [], _, 0, *_] if tag == _RANGE_RESPONSE_TAG:
-            return []
-        case [tag, _, [[_, _, _, _, bytes(value), *_]], _, 1, *_] if tag == _RANGE_RESPONSE_TAG:
-            return [(key, value)]
-    raise ValueError("unexpected response to a single-key read")
-
-
-def _frame(kind: int, request_id: int, body: bytes) -> bytes:
-    frame = _HEADER.pack(ord("Z"), 1, kind, 0, request_id, 0) + body
-    return bytes([_LONG]) + len(frame).to_bytes(8) + frame
-
-
-def _receive(incoming: BinaryIO) -> bytes:
-    size = int.from_bytes(incoming.read(8 if incoming.read(1)[0] & _LONG else 1))
-    frame = incoming.read(min(size, _FRAME_BYTES_MAX))
-    if len(frame) != size:
-        raise ValueError("the frame is truncated or too large")
-    return frame
-
-
-def _body(incoming: BinaryIO, kind: int) -> bytes:
-    frame = _receive(incoming)
-    if frame[:3] != bytes([ord("Z"), 1, kind]):
-        raise ValueError("received an unexpected frame")
-    return frame[_HEADER.size :]
-
-
-def _decode(body: bytes, at: int) -> tuple[_Value, int]:
-    """Decode a MessagePack value and return it with its end offset.
-
-    Multibyte integers are skipped, because the caller only needs the values of single-byte integers.
-    """
-    first, at = body[at], at + 1
-    if first < 0x80 or first >= 0xE0 or first in (0xC2, 0xC3):
-        return first, at
-    if first in _INTEGERS:
-        return -1, at + _INTEGERS[first]
-    if first in _BYTES:
-        start = at + _BYTES[first]
-        end = start + int.from_bytes(body[at:start])
-        return body[start:end], end
-    if not 0x90 <= first < 0xA0:
-        raise ValueError("unexpected MessagePack type in a range response")
-    items: list[_Value] = []
-    for _ in range(first - 0x90):
-        item, at = _decode(body, at)
-        items.append(item)
-    return items, at
+        client = QuickClient(command, GRPC_SECONDS)
+        if command.is_health:
+            return [client.health(*each) for each in command.addresses]
+        pair = client.read(*command.addresses[0], command.key)
+    return pair[1:] if command.is_value_only else pair

@@ -1,0 +1,207 @@
+"""Makes the few etcd API calls that `quick_get` needs. Anything but a plain success raises ValueError or OSError.
+
+The modules of `zetcd.api.http2` take too long to import. Instead of decoding headers, this module turns off the
+server's header table, and accepts only the bytes with which zetcd and etcd report success.
+"""
+
+from __future__ import annotations
+
+import _thread
+import os
+import socket
+import time
+from contextlib import suppress
+
+from zetcd import __version__
+from zetcd.commands.zetcdctl.quick_arguments import QuickCommand, needs_lookup
+
+TYPE_CHECKING = False
+if TYPE_CHECKING:
+    from ssl import SSLContext
+    from typing import Final
+
+_DATA, _HEADERS, _SETTINGS, _PING, _WINDOW_UPDATE = 0, 1, 4, 6, 8
+_ACK, _END_STREAM, _END_HEADERS = 1, 1, 4
+_BYTES_MAX: Final = 4 << 20
+#: Limits a request to one frame, and its length to two bytes.
+_KEY_BYTES_MAX: Final = 16_000
+#: Sets the header table's size to 0, disables push, and sets each call's window.
+_OWN_SETTINGS: Final = b"\0\1\0\0\0\0\0\2\0\0\0\0\0\4" + _BYTES_MAX.to_bytes(4)
+#: ``grpc-status: 0`` as zetcd sends it, and in Huffman code, with and without an empty ``grpc-message``.
+_OK: Final = (
+    b"\0\x0bgrpc-status\x010",
+    bytes.fromhex("00889acac8b21234da8f0130"),
+    bytes.fromhex("00889acac8b21234da8f013000899acac8b5254207317f00"),
+)
+
+
+class QuickClient:
+    """Calls the endpoints of a command, one after another."""
+
+    def __init__(self, command: QuickCommand, seconds: float) -> None:
+        """Load the certificates. After that, all calls together may take ``seconds``."""
+        self._scheme = command.scheme
+        self._tls = _tls_context(*command.files) if command.scheme == "https" else None
+        self._deadline = time.monotonic() + seconds
+
+    def read(self, host: str, port: int, key: bytes) -> list[bytes]:
+        """Return the key and its value, or an empty list if the key does not exist."""
+        with self._connect(host, port) as connection:
+            found = _fields(self._call(connection, "KV/Range", _range_request(key)))
+        return [key, _fields(found[2]).get(5, b"")] if 2 in found else []
+
+    def health(self, host: str, port: int) -> bytes:
+        """Make the same calls as the regular health check, and return the line for a healthy endpoint."""
+        started = time.monotonic()
+        with self._connect(host, port) as connection:
+            self._call(connection, "Maintenance/Status", b"")
+            self._call(connection, "KV/Range", _range_request(b"health"))
+            took = time.monotonic() - started
+            if 2 in _fields(self._call(connection, "Maintenance/Alarm", b"")):
+                raise ValueError("an alarm is active")
+        size, unit = (took * 1e3, "ms") if took >= 1e-3 else (took * 1e6, "µs")
+        text = f"{size:.3f}".rstrip("0").rstrip(".") + unit
+        url = f"{self._scheme}://{host}:{port}"
+        return f"{url} is healthy: successfully committed proposal: took = {text}".encode()
+
+    def _seconds_left(self) -> float:
+        if (left := self._deadline - time.monotonic()) <= 0:
+            raise TimeoutError
+        return left
+
+    def _connect(self, host: str, port: int) -> socket.socket:
+        # A command takes about four round trips, so a dead or distant member is given up early.
+        name = host.strip("[]").encode()
+        connect = _connect_in_thread if needs_lookup(host) else socket.create_connection
+        connection = connect((name, port), self._seconds_left() / 4)  # type: ignore[arg-type]
+        with connection:
+            connection.setsockopt(socket.IPPROTO_TCP, socket.TCP_NODELAY, 1)
+            connection.settimeout(self._seconds_left())
+            tls = self._tls
+            opened = tls.wrap_socket(connection, server_hostname=name) if tls else connection.dup()
+        self._authority, self._stream_id = f"{host}:{port}", -1
+        self._input = bytearray()
+        self._output = b"PRI * HTTP/2.0\r\n\r\nSM\r\n\r\n" + _frame(_SETTINGS, 0, 0, _OWN_SETTINGS)
+        self._output += _frame(_WINDOW_UPDATE, 0, 0, _BYTES_MAX.to_bytes(4))
+        return opened
+
+    def _call(self, connection: socket.socket, method: str, request: bytes) -> bytes:
+        """Make a unary call, and return the response if the status is OK."""
+        self._stream_id += 2
+        fields = {
+            ":method": "POST",
+            ":scheme": self._scheme,
+            ":authority": self._authority,
+            ":path": f"/etcdserverpb.{method}",
+            "content-type": "application/grpc",
+            "te": "trailers",
+            "user-agent": f"zetcdctl/{__version__}",
+        }
+        block = b"".join(b"\0" + _literal(name) + _literal(text) for name, text in fields.items())
+        message = len(request).to_bytes(5) + request
+        self._output += _frame(_HEADERS, _END_HEADERS, self._stream_id, block)
+        self._output += _frame(_DATA, _END_STREAM, self._stream_id, message)
+        kind, flags, payload = self._next_frame(connection)
+        # ``:status: 200`` may follow the confirmation of the table's size.
+        if (kind, flags, payload.lstrip(b"\x20")[:1]) != (_HEADERS, _END_HEADERS, b"\x88"):
+            raise ValueError("the call was rejected")
+        body = bytearray()
+        while (frame := self._next_frame(connection))[:2] == (_DATA, 0) and len(body) < _BYTES_MAX:
+            body += frame[2]
+        is_ok = frame[:2] == (_HEADERS, _END_HEADERS | _END_STREAM) and frame[2] in _OK
+        if not is_ok or int.from_bytes(body[:5]) != len(body) - 5:
+            raise ValueError("the call failed")
+        return bytes(body[5:])
+
+    def _next_frame(self, connection: socket.socket) -> tuple[int, int, bytes]:
+        """Send the pending output, and return the type, flags and payload of the current call's next frame."""
+        data = self._input
+        while True:
+            while len(data) < (end := 9 + int.from_bytes(data[:3])):
+                connection.settimeout(self._seconds_left())
+                if self._output:
+                    connection.sendall(self._output)
+                    self._output = b""
+                if not (more := connection.recv(1 << 16)):
+                    raise ValueError("the connection was closed")
+                data += more
+            kind, flags, stream_id = data[3], data[4], int.from_bytes(data[5:9])
+            payload = bytes(data[9:end])
+            del data[:end]
+            if kind == _SETTINGS and not flags:
+                self._output += _frame(_SETTINGS, _ACK, 0, b"")
+            elif kind not in (_SETTINGS, _PING, _WINDOW_UPDATE):
+                if stream_id != self._stream_id:
+                    raise ValueError("the server is closing the connection")
+                return kind, flags, payload
+
+
+def _tls_context(ca_file: str, cert_file: str, key_file: str) -> SSLContext:
+    """Load the files like the regular client, provided that it can load them again after a fallback."""
+    from zetcd.commands.zetcdctl.secrecy import hide_secrets  # noqa: PLC0415 - only TLS needs them
+    from zetcd.common.client_tls import client_context  # noqa: PLC0415
+
+    is_repeatable = all(map(os.path.isfile, filter(None, (ca_file, cert_file, key_file))))
+    if not is_repeatable or not ca_file or bool(cert_file) != bool(key_file):
+        raise ValueError("a file is missing, or is a pipe")
+    context = client_context()
+    context.load_verify_locations(ca_file)
+    if key_file:
+        hide_secrets(())
+        # The empty password prevents a prompt for an encrypted key.
+        context.load_cert_chain(cert_file, key_file, password=b"")
+    return context
+
+
+def _connect_in_thread(address: tuple[str, int], seconds: float) -> socket.socket:
+    """Connect within ``seconds``, even if the name lookup blocks."""
+    opened: list[socket.socket] = []
+    done = _thread.allocate_lock()
+
+    def connect() -> None:
+        with suppress(OSError):
+            opened.append(socket.create_connection(address, seconds))
+        done.release()
+
+    done.acquire()
+    _thread.start_new_thread(connect, ())
+    if not (done.acquire(timeout=seconds) and opened):
+        raise TimeoutError
+    return opened[0]
+
+
+def _frame(kind: int, flags: int, stream_id: int, payload: bytes) -> bytes:
+    return len(payload).to_bytes(3) + bytes([kind, flags]) + stream_id.to_bytes(4) + payload
+
+
+def _literal(text: str) -> bytes:
+    size = len(text)
+    return bytes([size] if size < 127 else [127, *_varint(size - 127)]) + text.encode()
+
+
+def _varint(number: int) -> bytes:
+    if number > _KEY_BYTES_MAX:
+        raise ValueError("the request is too large")
+    return bytes([number] if number < 0x80 else [number & 0x7F | 0x80, number >> 7])
+
+
+def _range_request(key: bytes) -> bytes:
+    return b"\x0a" + _varint(len(key)) + key
+
+
+def _fields(message: bytes) -> dict[int, bytes]:
+    """Return the length-delimited fields of a protobuf message by their numbers, and skip its integers."""
+    found, at = {}, 0
+    while at < len(message):
+        tag, at, number = message[at], at + 1, 0
+        for shift in range(0, 70, 7):
+            number, at = number | (message[at] & 0x7F) << shift, at + 1
+            if message[at - 1] < 0x80:
+                break
+        if tag >= 0x80 or tag & 7 not in (0, 2):
+            raise ValueError("unexpected field")
+        if tag & 7:
+            found[tag >> 3], at = message[at : at + number], at + number
+    if at != len(message):
+        raise ValueError("truncated message")
+    return found
