@@ -30,11 +30,10 @@ def __getattr__(name: str) -> object:
 def main() -> None:
     """Run zetcdctl with the arguments in ``sys.argv``."""
     arguments = sys.argv[1:]
+    # Objects created during import live until the process exits, so garbage collection would be a waste of time here.
+    gc.disable()
     code = quick_get(arguments, os.environ)
     if code is None:
-        # Objects created during import live until the process exits, so garbage collection would be a waste of time
-        # here.
-        gc.disable()
         from zetcd.commands.zetcdctl.secrecy import hide_secrets  # noqa: PLC0415 - see the module
 
         hide_secrets(arguments)
@@ -43,6 +42,8 @@ def main() -> None:
         gc.freeze()
         gc.enable()
         code = run(arguments)
+    else:
+        gc.freeze()  # The interpreter collects garbage at exit, even if collection is disabled.
     sys.exit(code)
 
 
