@@ -225,11 +225,29 @@ class OSFile:
     def truncate(self, size: int) -> None:
         self._call(os.ftruncate, size)
 
-    def prefetch(self) -> None:
-        """Start reading the beginning of the file with concurrent requests, so that their latencies overlap."""
+    def written_end(self) -> int:
+        """Return an offset after which the file has only holes and unwritten blocks, which read as zeros.
+
+        Cached pages count as written, so call this before reading the file. If the file system cannot tell, the result
+        is the file's size.
+        """
+        end, size = 0, self.size()
+        try:
+            while end < size:
+                start = os.lseek(self._descriptor, end, os.SEEK_DATA)
+                if (hole := os.lseek(self._descriptor, start, os.SEEK_HOLE)) <= end:
+                    break
+                end = hole
+        except OSError as error:
+            if error.errno == errno.ENXIO:
+                return end
+        return size
+
+    def prefetch(self, end: int = _PREFETCH_BYTES_MAX) -> None:
+        """Start reading the file up to ``end`` with concurrent requests, so that their latencies overlap."""
         # The kernel shortens each range to the device's request size, so a second pass asks for what was left out.
         for step in (1024 * 1024, 128 * 1024):
-            for offset in range(0, min(self.size(), _PREFETCH_BYTES_MAX), step):
+            for offset in range(0, min(self.size(), end, _PREFETCH_BYTES_MAX), step):
                 os.posix_fadvise(self._descriptor, offset, step, os.POSIX_FADV_WILLNEED)
 
     def size(self) -> int:

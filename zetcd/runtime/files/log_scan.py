@@ -24,6 +24,7 @@ from zetcd.core.wal.segment import (
 )
 from zetcd.errors import WalCorruption
 from zetcd.runtime.files.durable import File, FileSystem, OSFile, ReadableFile, ReadFailed
+from zetcd.runtime.files.spare_segment import overwrites_in_place
 
 #: The number of bytes that a scan reads at a time.
 WINDOW_BYTES: Final = 1024 * 1024
@@ -197,6 +198,8 @@ class LogScan:
     skips_damage: bool = False
     read_error: ReadFailed | None = None
     _position: _Position = field(default_factory=_Position)
+    #: The `OSFile.written_end` of the current segment, or 0 if it is unknown.
+    _written_end: int = 0
 
     def events(self) -> Iterator[ScanEvent]:
         """Scan the log and yield events that describe its contents, in order.
@@ -244,11 +247,15 @@ class LogScan:
         is_read_only = not (is_last and self.is_durable)
         file = self.filesystem.open(f"{self.directory}/{file_name}", is_read_only=is_read_only)
         try:
+            self._written_end = 0
             if not is_read_only:
                 file.fdatasync()
                 file.drop_cache()
                 if isinstance(file, OSFile):
-                    file.prefetch()
+                    # Other file systems may have to flush all their data to find the holes.
+                    is_known = overwrites_in_place(self.directory)
+                    self._written_end = file.written_end() if is_known else file.size()
+                    file.prefetch(self._written_end)
             readable: ReadableFile = file
             if self.skips_damage:
                 readable = _MaskedFile(file, self)
@@ -343,7 +350,12 @@ class LogScan:
 
     def _classify(self, file: ReadableFile, header: SegmentHeader, cursor: Cursor) -> TailVerdict:
         """Classify the bytes that follow a segment's last valid batch."""
-        if self._is_zero_from(file, cursor.offset, header.segment_bytes):
+        end = header.segment_bytes
+        # Unwritten blocks cannot hold damage. Trust the file system's report only if it covers the valid batches, and
+        # read one more window in any case.
+        if cursor.offset <= self._written_end:
+            end = min(end, self._written_end + WINDOW_BYTES)
+        if self._is_zero_from(file, cursor.offset, end):
             return TailVerdict(Tail.CLEAN)
         rest = file.pread(header.segment_bytes - cursor.offset, cursor.offset)
         verdict = classify_tail(rest, cursor, header, header.seed)
