@@ -27,6 +27,7 @@ from zetcd.commands.status import local_configs
 from zetcd.commands.supervise import ACTORS
 from zetcd.config import Config
 from zetcd.config.loading import used_fallback_runtime_dir
+from zetcd.config.sections import RaftConfig
 from zetcd.runtime.lmdb.memory_directory import remove_orphans
 from zetcd.runtime.processes.stop_signals import received_signals, stop_signals
 from zetcd.supervision.node_status import NodeStatus
@@ -201,6 +202,8 @@ def _configure(size: int, directory: Path, stack: contextlib.ExitStack) -> list[
             initial_cluster=",".join(map("=".join, peers.items())),
             initial_cluster_token=directory.name,
             log_format="console",
+            # The members never lose their disks, so they need not look for a running cluster.
+            raft=RaftConfig(founding_wait=0.0),
         )
         (directory / name).mkdir(mode=0o700)
         (directory / name / "config.toml").write_text(config.to_toml(), encoding="utf-8")
