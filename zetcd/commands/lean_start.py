@@ -1,18 +1,37 @@
-"""Saves memory by not importing libraries that a member does not use."""
+"""Saves time and memory while a member imports its modules."""
 
 from __future__ import annotations
 
+import gc
 import sys
+from contextlib import contextmanager
 from importlib import import_module
 from typing import TYPE_CHECKING, Final, cast
 
 if TYPE_CHECKING:
+    from collections.abc import Iterator
     from types import ModuleType
 
     from zetcd.config import Config
 
 #: Modules from the cryptography package that members import on demand.
 _CRYPTOGRAPHY: Final = ("cryptography.x509", "cryptography.hazmat.primitives.ciphers.aead")
+
+
+@contextmanager
+def collector_paused() -> Iterator[None]:
+    """Pause the garbage collector for a block of imports, and exclude their objects from later collections.
+
+    Nearly all of these objects live as long as the process. The block must not fork.
+    """
+    was_enabled = gc.isenabled()
+    gc.disable()
+    try:
+        yield
+    finally:
+        gc.freeze()
+        if was_enabled:
+            gc.enable()
 
 
 def import_structlog_without_rich() -> None:
@@ -38,5 +57,6 @@ def preload_cryptography(config: Config) -> None:
     """
     sections = (config.client_transport_security, config.peer_transport_security)
     if config.encryption_key_file or any(each.cert_file for each in sections):
-        for name in _CRYPTOGRAPHY:
-            import_module(name)
+        with collector_paused():
+            for name in _CRYPTOGRAPHY:
+                import_module(name)

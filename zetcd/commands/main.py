@@ -14,7 +14,7 @@ from typing import TYPE_CHECKING, Final, NoReturn, cast
 import click
 
 from zetcd import __version__
-from zetcd.commands.lean_start import import_structlog_without_rich
+from zetcd.commands.lean_start import collector_paused, import_structlog_without_rich
 from zetcd.common.compiled import kind_of_modules
 from zetcd.errors import ConfigError, ExitCode, Problem, require_asserts
 from zetcd.runtime.processes.core_files import forbid_core_files
@@ -87,10 +87,11 @@ def supervise(config_file: Path | None, name: str | None, data_dir: str | None) 
         raise click.UsageError(
             f"{options} cannot be used with a configuration file; edit {config_file} instead"
         )
-    import_structlog_without_rich()
-    config = _load(config_file, given)
-    warnings = _ignored_variables(config)
-    from zetcd.commands.supervise import run_node  # noqa: PLC0415 - see the module's docstring
+    with collector_paused():
+        import_structlog_without_rich()
+        config = _load(config_file, given)
+        warnings = _ignored_variables(config)
+        from zetcd.commands.supervise import run_node  # noqa: PLC0415 - see the module's docstring
 
     notify_socket = os.environ.get("NOTIFY_SOCKET", "")
     sys.exit(run_node(config, notify_socket=notify_socket, warnings=warnings).code)

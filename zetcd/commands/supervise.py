@@ -27,14 +27,12 @@ import zmq
 from zetcd import __version__
 from zetcd.actors.gateway.tokens import tokens_of
 from zetcd.actors.run import MODULES, run_actor
-from zetcd.commands.lean_start import preload_cryptography
+from zetcd.commands.lean_start import collector_paused, preload_cryptography
 from zetcd.config import Config
 from zetcd.config.loading import contains_log, fallback_runtime_dir
 from zetcd.config.native_urls import all_urls
 from zetcd.config.warnings import config_warnings
 from zetcd.errors import ExitCode, Problem, ZetcdError, cause_of, exit_code_of, require_asserts
-from zetcd.offline.check.member_lock import MemberPaths
-from zetcd.offline.overwritten import roll_back_to_copy
 from zetcd.runtime.clock import SystemClock
 from zetcd.runtime.files.background import in_background, keep_threads, run_concurrently
 from zetcd.runtime.files.etcd_files import refuse_etcd_data
@@ -93,8 +91,9 @@ class ActorProgram:
 
     def preload(self) -> None:
         """Import the actors' modules once, so that all actors can share them."""
-        for module in self.modules:
-            import_module(module)
+        with collector_paused():
+            for module in self.modules:
+                import_module(module)
 
 
 class NodeExit(NamedTuple):
@@ -242,6 +241,9 @@ def _supervise(
     refuse_mixed_directories(_parts(config))
     prepare_directory(Path(config.wal_dir), "wal-dir")
     if is_overwritten(_parts(config)):
+        from zetcd.offline.check.member_lock import MemberPaths  # noqa: PLC0415 - rarely needed
+        from zetcd.offline.overwritten import roll_back_to_copy  # noqa: PLC0415
+
         roll_back_to_copy(MemberPaths.of_config(config))
     spare = fallback_runtime_dir(config)
     clear_fallback_sockets(spare)

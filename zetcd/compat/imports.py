@@ -129,8 +129,7 @@ class _Finder:
             call_after_import(spec, lambda: self._add_old_names(*self._pending))
         elif spec and (name in SPLIT or name in RENAMED):
             call_after_import(spec, lambda: self._add_old_names(name))
-        else:
-            return None
+        # Returning None for the other modules would make Python search for each of them again.
         return spec
 
     def _add_old_names(self, *names: str) -> None:

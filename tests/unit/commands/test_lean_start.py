@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import gc
 import json
 import subprocess
 import sys
@@ -9,13 +10,16 @@ import sys
 import pytest
 
 from tests.ports import free_ports
+from zetcd.commands.lean_start import collector_paused
+
+_NEEDLESS = {"cryptography", "rich", "pygments", "yaml", "zetcd.offline"}
 
 #: A script that runs the real command and prints the imported modules just before the spawner is forked.
 _REPORTING = """
-import json, os, sys
+import gc, json, os, sys
 def report():
     if "zetcd.actors.raft_actor" in sys.modules:
-        print(json.dumps(sorted(sys.modules)), flush=True)
+        print(json.dumps([gc.isenabled(), sorted(sys.modules)]), flush=True)
         os._exit(0)
 os.register_at_fork(before=report)
 from zetcd.commands.main import main
@@ -25,7 +29,9 @@ main()
 
 def imported(tmp_path, *arguments):
     command = [sys.executable, "-c", _REPORTING, *arguments]
-    return set(json.loads(subprocess.check_output(command, cwd=tmp_path)))
+    is_collecting, modules = json.loads(subprocess.check_output(command, cwd=tmp_path))
+    assert is_collecting
+    return set(modules)
 
 
 def urls(client_scheme="http"):
@@ -46,8 +52,8 @@ def supervised(tmp_path, settings, more=""):
 
 
 @pytest.mark.slow
-def test_a_plain_member_loads_neither_cryptography_nor_rich(tmp_path):
-    assert not {"cryptography", "rich", "pygments"} & supervised(tmp_path, urls())
+def test_a_plain_member_loads_no_needless_modules(tmp_path):
+    assert not _NEEDLESS & supervised(tmp_path, urls())
 
 
 @pytest.mark.slow
@@ -55,7 +61,7 @@ def test_nor_does_one_with_the_flags_of_etcd(tmp_path):
     settings = urls()
     settings["initial-cluster"] = f"default={settings['listen-peer-urls']}"
     flags = [f"--{key}={value}" for key, value in settings.items() if "native" not in key]
-    assert not {"cryptography", "rich", "pygments"} & imported(tmp_path, "etcd", *flags)
+    assert not _NEEDLESS & imported(tmp_path, "etcd", *flags)
 
 
 @pytest.mark.slow
@@ -70,3 +76,19 @@ def test_a_member_that_needs_cryptography_has_it_before_the_fork(tmp_path, schem
     (tmp_path / "keys").write_text("clear\n")
     modules = supervised(tmp_path, urls(scheme), more)
     assert {"cryptography.x509", "cryptography.hazmat.primitives.ciphers.aead"} <= modules
+
+
+def test_the_collector_runs_again_after_a_failed_import():
+    states = []
+
+    def load():
+        with collector_paused():
+            with collector_paused():
+                states.append(gc.isenabled())
+            states.append(gc.isenabled())
+            raise ImportError
+
+    with pytest.raises(ImportError):
+        load()
+    gc.unfreeze()
+    assert [*states, gc.isenabled()] == [False, False, True]

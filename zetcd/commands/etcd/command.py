@@ -6,7 +6,7 @@ import os
 
 import click
 
-from zetcd.commands.lean_start import import_structlog_without_rich
+from zetcd.commands.lean_start import collector_paused, import_structlog_without_rich
 
 
 class _RawArgsCommand(click.Command):
@@ -27,7 +27,8 @@ def etcd_command(arguments: tuple[str, ...]) -> None:
     The node accepts etcd's flags, environment variables or YAML configuration file, and runs until it receives SIGTERM
     or SIGINT.
     """
-    import_structlog_without_rich()
-    from zetcd.commands.etcd.running import run_as_etcd  # noqa: PLC0415 - `zetcd --help` answers at once
+    with collector_paused():
+        import_structlog_without_rich()
+        from zetcd.commands.etcd.running import run_as_etcd  # noqa: PLC0415 - `zetcd --help` answers at once
 
     run_as_etcd(arguments, os.environ)

@@ -12,7 +12,7 @@ from typing import Final
 import yaml
 
 from zetcd.commands.etcd.flags import ACCEPTED, ENABLE_V2, LISTS, NO_V2, Flag, FlagType
-from zetcd.commands.etcd.settings import LauncherError, Settings
+from zetcd.commands.etcd.settings import ALLOWED_CN, LauncherError, Settings
 from zetcd.commands.etcd.values import Value, parse, seconds_of_nanoseconds
 
 #: Maps each TLS section of the file to the prefix used by the equivalent flags.
@@ -37,9 +37,6 @@ _RENAMED: Final = {
 }
 #: Flags that etcd ignores in a configuration file, even when they appear in its sample configuration.
 _FLAGS_ONLY: Final = ("config-file", "discovery-fallback", "version")
-#: The setting that lists the common names allowed in client certificates. It is available only in the configuration
-#: file and has no equivalent flag.
-ALLOWED_CN: Final = "client-cert-allowed-cn"
 _DATE: Final = "tag:yaml.org,2002:timestamp"
 _VALUE: Final = "tag:yaml.org,2002:value"
 _FLOAT: Final = "tag:yaml.org,2002:float"

@@ -9,7 +9,7 @@ from collections.abc import Sequence
 from pathlib import Path
 from typing import NoReturn
 
-from zetcd.commands.lean_start import import_structlog_without_rich
+from zetcd.commands.lean_start import collector_paused, import_structlog_without_rich
 from zetcd.runtime.processes.core_files import forbid_core_files
 from zetcd.runtime.processes.stop_signals import exit_on_sigterm
 
@@ -18,8 +18,9 @@ def main(arguments: Sequence[str]) -> NoReturn:
     """Run a member, and then exit the process."""
     exit_on_sigterm(0)
     forbid_core_files()
-    import_structlog_without_rich()
-    from zetcd.commands.etcd import bitnami, running, volumes  # noqa: PLC0415 - after the line above
+    with collector_paused():
+        import_structlog_without_rich()
+        from zetcd.commands.etcd import bitnami, running, volumes  # noqa: PLC0415 - after the line above
 
     settings, rest = running.read_arguments(arguments)
     with running.exit_if_invalid():

@@ -24,7 +24,6 @@ from zetcd.commands.etcd.command_line import (
     unrecognized,
     variable_of,
 )
-from zetcd.commands.etcd.config_file import read_config_file
 from zetcd.commands.etcd.flags import (
     ENABLE_V2,
     FLAGS,
@@ -37,6 +36,7 @@ from zetcd.commands.etcd.flags import (
 )
 from zetcd.commands.etcd.settings import LauncherError, Settings
 from zetcd.commands.etcd.translation import translate
+from zetcd.commands.lean_start import collector_paused
 from zetcd.common.go_text import os_error_text
 from zetcd.common.keys.encryption import KEY_FILE_VARIABLE
 from zetcd.common.version import API_VERSION
@@ -175,6 +175,8 @@ def with_all_sources(
         raise LauncherError(f'"{rest[0]}" is not a valid flag')
     file = settings.given.get("config-file") or environment.get(variable_of("config-file"))
     if file:
+        from zetcd.commands.etcd.config_file import read_config_file  # noqa: PLC0415 - loads PyYAML
+
         try:
             text = read_text(Path(str(file)))
         except ValueError as error:
@@ -202,8 +204,9 @@ def with_all_sources(
 def run_member(config: Config, settings: Settings, environment: Mapping[str, str]) -> NoReturn:
     """Run the member, and then exit the process with the same status as etcd."""
     # Import these lazily, so that help and usage errors are printed quickly.
-    from zetcd.commands.etcd.new_cluster import force_new_cluster, remove_marker  # noqa: PLC0415
-    from zetcd.commands.supervise import run_node  # noqa: PLC0415
+    with collector_paused():
+        from zetcd.commands.etcd.new_cluster import force_new_cluster, remove_marker  # noqa: PLC0415
+        from zetcd.commands.supervise import run_node  # noqa: PLC0415
 
     prepare = force_new_cluster if settings.value("force-new-cluster") else remove_marker
     ending = run_node(

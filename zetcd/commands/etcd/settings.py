@@ -7,6 +7,7 @@ replaced it.
 from __future__ import annotations
 
 from dataclasses import dataclass, field
+from typing import Final
 
 from zetcd.commands.etcd.flags import (
     ACCEPTED,
@@ -16,6 +17,10 @@ from zetcd.commands.etcd.flags import (
     LEGACY_FLAGS,
 )
 from zetcd.commands.etcd.values import Value, default_of
+
+#: The setting that lists the common names allowed in client certificates. It is available only in the configuration
+#: file and has no equivalent flag.
+ALLOWED_CN: Final = "client-cert-allowed-cn"
 
 
 class LauncherError(Exception):

@@ -7,7 +7,6 @@ from dataclasses import dataclass
 from typing import Final
 
 from zetcd.commands.etcd.checks import LOG_LEVELS, initial_cluster_of, urls_of
-from zetcd.commands.etcd.config_file import ALLOWED_CN
 from zetcd.commands.etcd.flags import (
     DEPRECATED,
     EXPERIMENTAL_GATES,
@@ -19,7 +18,7 @@ from zetcd.commands.etcd.flags import (
     FlagType,
     Treatment,
 )
-from zetcd.commands.etcd.settings import LauncherError, Settings
+from zetcd.commands.etcd.settings import ALLOWED_CN, LauncherError, Settings
 from zetcd.commands.etcd.values import Value, default_of, parse_bool
 from zetcd.config import format_duration
 from zetcd.config.loading import parse_toml
