@@ -17,7 +17,3 @@ def build_variables(*first):
         "PYTHONSAFEPATH": "1",
         CRASH_LOG_VARIABLE: os.environ.get(CRASH_LOG_VARIABLE, ""),
     }
-
-
-#: A command prefix that replaces an earlier release with the build under test.
-CURRENT_BUILD = ["env", f"PYTHONPATH={build_variables()['PYTHONPATH']}"]

@@ -7,10 +7,10 @@ from __future__ import annotations
 
 import math
 from dataclasses import dataclass, field
-from enum import Enum
 from typing import Final
 
 from tests.robustness.calls import Claim, Leader, Proclaim, Resign, Unlock
+from tests.simulation.history import Outcome
 from zetcd.common.scalars import Revision
 from zetcd.errors import ZetcdError
 from zetcd.messages.base import Message
@@ -37,17 +37,6 @@ _ALWAYS_ORDERED: Final = (
     *(CompactionRequest, FenceRequest, LeaseGrantRequest, LeaseRevokeRequest),
     *(Claim, Unlock, Resign, Proclaim, Leader),
 )
-
-
-class Outcome(Enum):
-    """The outcome of an operation from the client's point of view."""
-
-    PENDING = "pending"
-    OK = "ok"
-    #: The operation was not applied and never will be.
-    REFUSED = "refused"
-    #: The operation may already have been applied, may be applied later, or may never be applied.
-    UNKNOWN = "unknown"
 
 
 @dataclass(slots=True, eq=False)

@@ -10,12 +10,12 @@ import sys
 from collections.abc import Callable, Iterator
 from pathlib import Path
 
-import psutil
 import pytest
 
 from tests.environment import build_variables
 from tests.logs import json_lines
 from tests.ports import free_ports
+from tests.unit.processes import is_gone
 from tests.waiting import wait_until
 from tests.wording import mentions
 from zetcd.config import Config, load_config
@@ -26,13 +26,6 @@ from zetcd.supervision.status_query import query_status
 #: The first start under `python -O` compiles every module, possibly on a busy machine.
 PATIENCE_SECONDS = 60.0
 ROOT = Path(__file__).parents[2]
-
-
-def is_gone(pid: int) -> bool:
-    try:
-        return bool(psutil.Process(pid).status() == psutil.STATUS_ZOMBIE)
-    except psutil.NoSuchProcess:
-        return True
 
 
 class SmallNode:

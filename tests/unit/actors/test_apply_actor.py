@@ -66,13 +66,6 @@ from zetcd.runtime.lmdb.backend import LmdbBackend
 
 
 @pytest.fixture
-def cluster(tmp_path: Path) -> Iterator[MemoryCluster]:
-    cluster = MemoryCluster(tmp_path)
-    yield cluster
-    cluster.close()
-
-
-@pytest.fixture
 def node(tmp_path: Path) -> Iterator[MemoryNode]:
     """Start a single-member cluster and yield its node."""
     cluster = MemoryCluster(tmp_path, "a", "compaction-batch-limit = 3\n")

@@ -278,12 +278,6 @@ def test_an_extra_copy_does_not_release_the_log_of_the_real_archive(
 
 
 @pytest.fixture
-def history(tmp_path: Path) -> Iterator[History]:
-    with closing(History(tmp_path / "member")) as made:
-        yield made
-
-
-@pytest.fixture
 def stored(tmp_path: Path) -> StoredArchive:
     return archive_of(tmp_path / "archive")
 

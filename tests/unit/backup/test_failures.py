@@ -5,7 +5,6 @@ from __future__ import annotations
 import os
 import random
 import re
-from collections.abc import Iterator
 from contextlib import closing
 from pathlib import Path
 
@@ -41,13 +40,6 @@ from zetcd.messages.raft import EntryType, HardState, LogEntry
 from zetcd.messages.storage import StorageAppend
 
 REVISION = re.compile(r"--to-revision (\d+)")
-
-
-@pytest.fixture
-def history(tmp_path: Path) -> Iterator[History]:
-    made = History(tmp_path / "member")
-    yield made
-    made.close()
 
 
 @pytest.mark.parametrize("trouble", ["full", "forgets", "cuts"])

@@ -2,23 +2,14 @@
 
 from __future__ import annotations
 
-from collections.abc import Iterator
 from pathlib import Path
 
-import pytest
 from structlog.testing import capture_logs
 
 from tests.unit.backup.archives import archive, archive_of, ignored, join
 from tests.unit.backup.history import CLUSTER, History
 from zetcd.backup.points import RestoreTarget, find
 from zetcd.backup.verify import verify
-
-
-@pytest.fixture
-def history(tmp_path: Path) -> Iterator[History]:
-    made = History(tmp_path / "member")
-    yield made
-    made.close()
 
 
 def test_who_reads_goes_on_with_the_joined_segments(tmp_path: Path, history: History) -> None:

@@ -3,7 +3,6 @@
 from __future__ import annotations
 
 import shlex
-from collections.abc import Iterator
 from contextlib import closing
 from pathlib import Path
 
@@ -26,13 +25,6 @@ from zetcd.messages.kv import CompactionRequest, PutRequest
 from zetcd.offline.check.replay import hash_of
 
 UNIT = Path(__file__).parents[3] / "deploy" / "zetcd-backup-proof.service"
-
-
-@pytest.fixture
-def history(tmp_path: Path) -> Iterator[History]:
-    made = History(tmp_path / "member")
-    yield made
-    made.close()
 
 
 def archive(history: History, to: StoredArchive) -> None:

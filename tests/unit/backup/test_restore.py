@@ -3,7 +3,6 @@
 from __future__ import annotations
 
 import re
-from collections.abc import Iterator
 from contextlib import closing
 from pathlib import Path
 
@@ -22,13 +21,6 @@ from zetcd.core.archive.times import parse_time
 from zetcd.errors import ArchiveMismatch, CorruptArchive, DataDirMismatch, NotArchived
 from zetcd.messages.kv import PutRequest, RevisionBumpRequest
 from zetcd.messages.lease import LeaseGrantRequest
-
-
-@pytest.fixture
-def history(tmp_path: Path) -> Iterator[History]:
-    made = History(tmp_path / "member")
-    yield made
-    made.close()
 
 
 @pytest.mark.slow

@@ -3,7 +3,6 @@
 from __future__ import annotations
 
 import json
-from collections.abc import Iterator
 from contextlib import closing
 from pathlib import Path
 
@@ -27,11 +26,9 @@ SECRET = b"a value that nobody else may read"
 
 
 @pytest.fixture
-def history(tmp_path: Path) -> Iterator[History]:
-    made = History(tmp_path / "member")
-    made.execute(PutRequest(b"secret", SECRET))
-    yield made
-    made.close()
+def history(history: History) -> History:
+    history.execute(PutRequest(b"secret", SECRET))
+    return history
 
 
 @pytest.fixture

@@ -21,6 +21,7 @@ from tests.bounded import run_bounded
 from tests.environment import build_variables
 from tests.logs import whole_lines
 from tests.ports import free_base_port
+from tests.unit.processes import is_gone
 from tests.waiting import wait_until
 from tests.wording import mentions
 from zetcd.commands.local import LocalOptions, prepare
@@ -33,13 +34,6 @@ from zetcd.supervision.status_query import NodeReply, query_status
 
 PATIENCE_SECONDS = 30.0
 ROOT = Path(__file__).parents[3]
-
-
-def is_gone(pid: int) -> bool:
-    try:
-        return bool(psutil.Process(pid).status() == psutil.STATUS_ZOMBIE)
-    except psutil.NoSuchProcess:
-        return True
 
 
 def test_files_of_a_new_cluster_follow_the_documented_ports(tmp_path: Path) -> None:

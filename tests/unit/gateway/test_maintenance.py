@@ -5,7 +5,7 @@ from __future__ import annotations
 import pytest
 
 from tests.datadriven.health_text import described, view_of
-from tests.unit.gateway.stage import ALICE, BOB, NODE, TERM, Stage
+from tests.unit.gateway.stage import NODE, TERM, Stage
 from zetcd.errors import (
     BadLeaderTransferee,
     DefragmentFailed,
@@ -40,14 +40,6 @@ from zetcd.messages.node import (
 
 OTHER = NODE + 1
 LEARNER = NODE + 2
-
-
-@pytest.fixture
-def stage() -> Stage:
-    stage = Stage()
-    stage.hello(ALICE)
-    stage.hello(BOB)
-    return stage
 
 
 def test_status_is_answered_without_a_leader() -> None:

@@ -84,14 +84,6 @@ from zetcd.messages.raft import EntryType, LogEntry
 OTHER = NODE + 1
 
 
-@pytest.fixture
-def stage() -> Stage:
-    stage = Stage()
-    stage.hello(ALICE)
-    stage.hello(BOB)
-    return stage
-
-
 def put(stage: Stage, key: bytes, value: bytes = b"") -> None:
     assert isinstance(stage.do(PutRequest(key, value)), PutResponse)
 

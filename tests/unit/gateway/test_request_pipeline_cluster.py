@@ -2,8 +2,6 @@
 
 from __future__ import annotations
 
-import pytest
-
 from tests.unit.gateway.stage import ALICE, BOB, MEMBERS, TERM, Stage
 from zetcd.errors import LeaseNotFound, NotLeader
 from zetcd.messages.client import ErrorBody
@@ -15,14 +13,6 @@ from zetcd.messages.lease import (
     LeaseTimeToLiveRequest,
     LeaseTimeToLiveResponse,
 )
-
-
-@pytest.fixture
-def stage() -> Stage:
-    stage = Stage()
-    stage.hello(ALICE)
-    stage.hello(BOB)
-    return stage
 
 
 def test_lease_questions_of_a_turn_travel_together(stage: Stage) -> None:

@@ -16,7 +16,6 @@ from zetcd.messages.raft import Heartbeat, LogEntry, PeerMessage
 _KeyRequest = PutRequest | DeleteRangeRequest
 KEY_REQUESTS = UnionDecoder(_KeyRequest)
 REQUESTS = UnionDecoder(UnaryRequest)
-PEERS = UnionDecoder(PeerMessage)
 
 
 class NewPut(Message, frozen=True, tag=2):

@@ -14,7 +14,7 @@ from cryptography.hazmat.primitives.asymmetric import ec, ed25519, rsa
 from hypothesis import HealthCheck, example, given, settings
 from hypothesis import strategies as st
 
-from tests.certificates import Authority
+from tests.certificates import Authority, private_pem
 from tests.doubles.backend import MemoryBackend
 from zetcd.config.auth_token import SIGN_METHODS, parse_auth_token
 from zetcd.core.apply.auth_tables import AuthTables
@@ -41,14 +41,6 @@ _KEYS: dict[str, PrivateKey] = {
 
 def key_of(method: str) -> PrivateKey:
     return _KEYS.get(method) or _KEYS[method[:2]]
-
-
-def private_pem(key: PrivateKey) -> bytes:
-    return key.private_bytes(
-        serialization.Encoding.PEM,
-        serialization.PrivateFormat.PKCS8,
-        serialization.NoEncryption(),
-    )
 
 
 def public_pem(key: PrivateKey, *, is_old: bool = False) -> bytes:

@@ -2,11 +2,6 @@
 
 from __future__ import annotations
 
-from collections.abc import Iterator
-from pathlib import Path
-
-import pytest
-
 from tests.doubles.files import MemoryFileSystem
 from tests.unit.actors.memory_cluster import MemoryCluster, MemoryNode
 from zetcd.actors.actor import APPLY
@@ -16,13 +11,6 @@ from zetcd.messages.health import ClusterView
 from zetcd.messages.node import LeaderInfo
 from zetcd.runtime.peers.lane_monitor import LinkState
 from zetcd.runtime.peers.links import KIND_CONTROL
-
-
-@pytest.fixture
-def cluster(tmp_path: Path) -> Iterator[MemoryCluster]:
-    cluster = MemoryCluster(tmp_path)
-    yield cluster
-    cluster.close()
 
 
 def serves_from(node: MemoryNode) -> int | None:

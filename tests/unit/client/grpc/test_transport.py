@@ -9,15 +9,14 @@ import asyncio
 import select
 import socket
 import ssl
-import threading
-from collections.abc import Iterator
-from contextlib import closing, contextmanager, suppress
+from contextlib import closing
 from pathlib import Path
 
 import pytest
 
 from tests.certificates import Authority
 from tests.ports import free_port
+from tests.unit.client.listeners import HOST, stream
 from zetcd.client import AsyncClient, Client, ClientOptions
 from zetcd.client.grpc.transport import GrpcTransport
 from zetcd.client.web import TlsOptions
@@ -30,7 +29,6 @@ from zetcd.messages.cluster import SnapshotReadRequest
 from zetcd.messages.codec import encode
 from zetcd.messages.kv import PutTTLRequest
 
-HOST = "127.0.0.1"
 HEADER = pb.ResponseHeader(cluster_id=1, member_id=2, revision=3, raft_term=4)
 
 
@@ -69,28 +67,9 @@ class EtcdLike:
         return pb.StatusResponse(header=HEADER).SerializeToString()
 
 
-@contextmanager
-def listening(server: EtcdLike) -> Iterator[int]:
-    """Serve connections one at a time until the test finishes."""
-    with socket.create_server((HOST, 0)) as listener:
-
-        def accept() -> None:
-            with suppress(OSError):
-                while True:
-                    connection, _ = listener.accept()
-                    with connection, suppress(OSError):
-                        server.serve(connection)
-
-        thread = threading.Thread(target=accept, daemon=True)
-        thread.start()
-        yield int(listener.getsockname()[1])
-        listener.shutdown(socket.SHUT_RDWR)
-        thread.join()
-
-
 def test_the_synchronous_client() -> None:
     value = bytes(1_000_000)
-    with listening(EtcdLike()) as port, Client(f"http://{HOST}:{port}") as client:
+    with stream(EtcdLike().serve) as port, Client(f"http://{HOST}:{port}") as client:
         client.put(b"k", value)
         assert client.get(b"k").kvs[0].value == value
         assert (client.cluster_id, client.member_id) == (1, 2)
@@ -102,12 +81,12 @@ def test_the_asyncio_client() -> None:
             responses = await asyncio.gather(*(client.put(b"k", b"v") for _ in range(300)))
             return [each.header.revision for each in responses]
 
-    with listening(EtcdLike()) as port:
+    with stream(EtcdLike().serve) as port:
         assert asyncio.run(use(f"http://{HOST}:{port}")) == [3] * 300
 
 
 def test_a_lost_connection_is_followed_by_another() -> None:
-    with listening(EtcdLike()) as port, Client(f"http://{HOST}:{port}") as client:
+    with stream(EtcdLike().serve) as port, Client(f"http://{HOST}:{port}") as client:
         with pytest.raises(UnknownOutcome):
             client.put(b"break", b"")
         assert client.put(b"k", b"v").header.revision == 3
@@ -134,7 +113,7 @@ def test_tls_with_certificates_on_both_sides(authority: Authority) -> None:
     complete = TlsOptions(
         ca_file=str(authority.file), cert_file=str(own.certificate), key_file=str(own.key)
     )
-    with listening(EtcdLike(context_of(authority, wants_certificate=True))) as port:
+    with stream(EtcdLike(context_of(authority, wants_certificate=True)).serve) as port:
         url = (f"https://{HOST}:{port}",)
         with Client(options=ClientOptions(endpoints=url, tls=complete)) as client:
             assert client.put(b"k", bytes(300_000)).header.revision == 3
@@ -154,7 +133,7 @@ def test_a_client_is_told_to_renew_its_expired_certificate(authority: Authority)
         ca_file=str(authority.file), cert_file=str(own.certificate), key_file=str(own.key)
     )
     with (
-        listening(EtcdLike(context_of(authority, wants_certificate=True))) as port,
+        stream(EtcdLike(context_of(authority, wants_certificate=True)).serve) as port,
         Client(f"https://{HOST}:{port}", options=ClientOptions(tls=tls, timeout=30)) as client,
         pytest.raises(NotConnected, match="renew the client certificate"),
     ):

@@ -7,7 +7,6 @@ from tests.unit.core.etcd_snapshot.bolt.files import reader_of
 from zetcd.core.apply import Applier, ApplierOptions, Identity, initialise
 from zetcd.core.etcd_snapshot import Export, Import, ImportOptions
 from zetcd.core.lease import Lessor
-from zetcd.core.mvcc.backend import MULTI_VALUE_TABLES, Table
 from zetcd.core.mvcc.state import StoreState
 from zetcd.messages.cluster import AlarmAction, AlarmRequest, AlarmType, Member
 from zetcd.messages.codec import encode
@@ -83,20 +82,6 @@ def imported(
     while (state := importing.step()) is None:
         pass
     return backend, state
-
-
-def contents(backend: MemoryBackend, *tables: Table) -> dict[Table, list[object]]:
-    with backend.read() as transaction:
-        return {
-            table: [
-                (
-                    key,
-                    transaction.table(table).values(key) if table in MULTI_VALUE_TABLES else value,
-                )
-                for key, value in transaction.table(table).scan(b"", None)
-            ]
-            for table in tables
-        }
 
 
 def compacted(history: History, revision: int) -> History:

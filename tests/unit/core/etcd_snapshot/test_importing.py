@@ -10,11 +10,11 @@ from tests.unit.core.etcd_snapshot.bolt.files import everything, written
 from tests.unit.core.etcd_snapshot.stores import (
     History,
     compacted,
-    contents,
     exported,
     imported,
     sample,
 )
+from tests.unit.runtime.lmdb.stores import contents
 from zetcd.core.etcd_snapshot import ImportOptions
 from zetcd.core.etcd_snapshot.buckets import encode_revision
 from zetcd.core.etcd_snapshot.protobuf import StoredKeyValue, encode_key_value

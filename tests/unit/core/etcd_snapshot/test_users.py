@@ -9,7 +9,8 @@ from hypothesis import given
 from hypothesis import strategies as st
 
 from tests.unit.core.etcd_snapshot.bolt.files import everything, written
-from tests.unit.core.etcd_snapshot.stores import MEMBERS, History, contents, exported, imported
+from tests.unit.core.etcd_snapshot.stores import MEMBERS, History, exported, imported
+from tests.unit.runtime.lmdb.stores import contents
 from zetcd.core.apply import Applier, ApplierOptions
 from zetcd.core.apply.auth_tables import AuthTables, WritableAuthTables
 from zetcd.core.apply.tables import conf_state_of, save_conf_state

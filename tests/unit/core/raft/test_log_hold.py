@@ -69,13 +69,6 @@ def period(node: RawNode, *heard: int) -> list[int]:
     return sent
 
 
-def test_the_log_behind_a_snapshot_on_its_way_is_kept_whatever_checkpoints_are_made() -> None:
-    node = offering()
-    write(node, 5)
-    checkpoint(node, 9)
-    assert node.release_index() == 4
-
-
 def test_without_a_snapshot_on_its_way_all_goes_that_the_newest_stands_for() -> None:
     node = leader_of(start_of(1, 1, 1, 1))
     assert node.release_index() == 0

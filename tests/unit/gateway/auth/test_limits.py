@@ -67,14 +67,6 @@ from zetcd.messages.watch import WatchCreateRequest
 SLOW = Limit(prefix=b"/a/", requests=2)
 
 
-@pytest.fixture
-def stage() -> Stage:
-    stage = Stage()
-    stage.hello(ALICE)
-    stage.hello(BOB)
-    return stage
-
-
 def test_a_refusal_names_the_limit_and_when_to_try_again(stage: Stage) -> None:
     limit(stage, SLOW)
     requests = [stage.request(PutRequest(b"/a/1")) for _ in range(3)]

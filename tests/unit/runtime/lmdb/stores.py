@@ -10,7 +10,10 @@ from zetcd.runtime.lmdb.defragmentation import DefragmentableStore
 KEY = b"k" * 32
 
 
-def contents(store: DefragmentableStore | MemoryBackend) -> dict[Table, list[object]]:
+def contents(
+    store: DefragmentableStore | MemoryBackend, *tables: Table
+) -> dict[Table, list[object]]:
+    """Return the records of the given tables, or of all tables."""
     with store.read() as transaction:
         return {
             table: [
@@ -20,7 +23,7 @@ def contents(store: DefragmentableStore | MemoryBackend) -> dict[Table, list[obj
                 )
                 for key, value in transaction.table(table).scan(b"", None)
             ]
-            for table in Table
+            for table in tables or Table
         }
 
 

@@ -10,7 +10,7 @@ from typing import Self
 import pytest
 import zmq
 
-from tests.ports import free_port
+from tests.unit.runtime.peers.addresses import free_url
 from tests.wording import mentions
 from zetcd.core.membership import JoinConfig
 from zetcd.errors import CannotJoin, PortInUse
@@ -21,10 +21,6 @@ from zetcd.runtime.peers.links import KIND_JOIN, ZmqPeerLinks
 from zetcd.runtime.peers.member_query import query_identity
 
 Respond = Callable[[MembersQuery], MembersResponse | bytes | None]
-
-
-def free_url() -> str:
-    return f"tcp://127.0.0.1:{free_port()}"
 
 
 class PlayedMember:

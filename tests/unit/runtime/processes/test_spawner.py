@@ -14,17 +14,11 @@ import psutil
 import pytest
 
 from tests import crashes
+from tests.unit.processes import is_gone
 from tests.waiting import wait_until
 from zetcd.runtime.processes.spawner import EventKind, Spawner, SpawnerDied, SpawnerEvent
 
 PATIENCE_SECONDS = 20.0
-
-
-def is_gone(pid: int) -> bool:
-    try:
-        return bool(psutil.Process(pid).status() == psutil.STATUS_ZOMBIE)
-    except psutil.NoSuchProcess:
-        return True
 
 
 def work(name: str, number: int) -> int:
