@@ -35,11 +35,6 @@ UNKNOWN = msgspec.Raw(encode([9999, b"k"]))
 LATER = Requirement(LOG_VERSION + 1, "7.1.0")
 
 
-@pytest.fixture
-def machine() -> Machine:
-    return Machine()
-
-
 def test_the_worked_example(machine: Machine) -> None:
     machine.term = 3
     answers = machine.ask(PutRequest(b"a", b"1"), PutRequest(b"a", lease=5), CompactionRequest(9))

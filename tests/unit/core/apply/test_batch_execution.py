@@ -54,11 +54,6 @@ from zetcd.messages.lease import (
 from zetcd.messages.node import Proposal
 
 
-@pytest.fixture
-def machine() -> Machine:
-    return Machine()
-
-
 def value_of(machine: Machine, key: bytes) -> bytes | None:
     with machine.backend.read() as transaction:
         kv = View(transaction).get(key)

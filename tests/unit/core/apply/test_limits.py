@@ -62,11 +62,6 @@ OF_AL = ("al", b"")
 BELOW_A = LimitSetRequest(Limit(prefix=b"/a/", keys=2, stored_bytes=20))
 
 
-@pytest.fixture
-def machine() -> Machine:
-    return Machine()
-
-
 def refusal(answer: Message) -> str:
     assert isinstance(answer, ErrorBody), answer
     assert answer.number == LimitReached.number

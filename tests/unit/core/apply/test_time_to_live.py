@@ -29,11 +29,6 @@ from zetcd.messages.node import Proposal
 PUT = PutTTLRequest(b"a", b"1", 30, id=7)
 
 
-@pytest.fixture
-def machine() -> Machine:
-    return Machine()
-
-
 def kv_of(machine: Machine, key: bytes = b"a") -> KeyValue | None:
     with machine.backend.read() as transaction:
         return View(transaction).get(key)
