@@ -3,7 +3,8 @@
 gRPC messages are length-prefixed, so a range response cannot be sent until its size is known. A response is buffered
 if it fits within the limits below. Otherwise, the rest of the range is read twice. The first pass only computes its
 size, without decompressing values. The second pass reads at the same revision and sends each part as it goes, so it
-only needs memory for one part and a queue. It begins after the buffered keys, unless the call is sorted or uses HTTP.
+only needs memory for one part and a queue. It begins after the buffered keys, unless the call is sorted or uses HTTP,
+or the buffer for large responses has no room to keep them until the client has read them.
 
 A compaction during the first pass restarts the read. If it happens during the second pass of a gRPC call, the message
 is padded to its declared length so that the client can read the error status that follows. HTTP sends the status before
@@ -137,7 +138,7 @@ class RangeResponder(CollectingRangeRecipient):
             collected.buffered_count += len(chunks)
             collected.last = chunks[-1]
             self._buffered_bytes += size
-        elif _can_continue(pending):
+        elif _can_continue(pending) and self._held_bytes() <= self._large_bytes_max:
             collected.is_sizing = True
         else:
             self._buffered_bytes -= collected.buffered_bytes
@@ -150,10 +151,14 @@ class RangeResponder(CollectingRangeRecipient):
 
     def _can_buffer(self, size: int, added: int) -> bool:
         """Return whether a response may grow by ``added`` bytes to ``size``."""
-        buffered_bytes = self._buffered_bytes + added
         if size <= BUFFERED_BYTES_MAX:
-            return buffered_bytes <= TOTAL_BUFFERED_BYTES_MAX + self._large_bytes_max // 2
-        return max(buffered_bytes + self._outbox.stream_bytes, 2 * size) <= self._large_bytes_max
+            bytes_max = TOTAL_BUFFERED_BYTES_MAX + self._large_bytes_max // 2
+            return self._buffered_bytes + added <= bytes_max
+        return max(self._held_bytes() + added, 2 * size) <= self._large_bytes_max
+
+    def _held_bytes(self) -> int:
+        """Return what counts against the buffer for large responses."""
+        return self._buffered_bytes + self._outbox.stream_bytes
 
     def _take_collected(self, token: int) -> _CollectedParts | None:
         collected = self._collected.pop(token, None)

@@ -179,6 +179,20 @@ def test_a_large_list_is_read_once_unless_stalled_clients_hold_the_buffer():
     assert 0 < stage.gateway.facts()["read_twice"] <= 3
 
 
+def test_lists_that_are_read_twice_queue_no_more_than_the_buffer_for_slow_clients(monkeypatch):
+    monkeypatch.setattr(ranges, "BUFFERED_BYTES_MAX", 3_000_000)
+    monkeypatch.setattr(ranges, "LARGE_BUFFERED_BYTES_MAX", 3_000_000)
+    stage, clients = stage_with(free_bytes=2**32, fragment_bytes=65_536), 6
+    stage.fill(130, bytes(30_000))
+    for _ in range(clients):
+        stage.begin(stage.peer(reads=False), "KV/Range", pb.RangeRequest(**ALL))
+        for _ in range(50):
+            stage.turn()
+            stage.confirm_reads()
+    assert stage.gateway.facts()["read_twice"] == clients
+    assert stage.gateway._outbox.stream_bytes <= 3_000_000 + clients * 65_536
+
+
 @pytest.mark.slow
 def test_a_list_beyond_the_buffer_is_read_twice_and_arrives_whole():
     stage, value = stage_with(free_bytes=2**32), bytes(1_000_000)
@@ -217,7 +231,7 @@ def test_a_list_beyond_the_buffer_has_the_keys_of_one_that_fits(
             with backend.write() as transaction:
                 transaction.convert(has_checksums=True)
             monkeypatch.setattr("tests.unit.gateway.stage.MemoryBackend", lambda: backend)
-            stage = EtcdStage(options_of(fragment_bytes=65_536))
+            stage = stage_with(free_bytes=16 * 400_000, fragment_bytes=65_536)
             # These values are small enough for the cache, which must never hold a blank one.
             values = [Random(at).randbytes(3_500).hex().encode() for at in range(100)]
             stage.store(PutRequest(b"k%02d" % at, value) for at, value in enumerate(values))
