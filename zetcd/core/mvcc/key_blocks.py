@@ -103,18 +103,23 @@ class KeyBlocks:
         self._sizes = list(numbers[1::3])
         self._changed = list(numbers[2::3])
 
+    def kept(self, revision: Revision | None, start: bytes, stop: bytes | None) -> KeyBlocks | None:
+        """Return the copy that covers ``[start, stop)`` at ``revision``, if any. It needs no `refresh`."""
+        if revision is None or (found := self._past.pop((revision, stop), None)) is None:
+            return None
+        self._past[revision, stop] = found
+        return found[0] if start >= found[0]._starts[0] else None
+
     def at(self, revision: Revision | None, start: bytes, stop: bytes | None) -> KeyBlocks:
-        """Return the blocks with which to count ``[start, stop)`` at ``revision``."""
+        """Return the blocks with which to count ``[start, stop)`` at ``revision``, which may be a new copy."""
         first = bisect_right(self._starts, start) - 1
         end = len(self._starts) if stop is None else bisect_left(self._starts, stop)
         if revision is None or end - first < 2:
             return self
-        copy, size = self._past.pop((revision, stop), (None, 0))
-        if copy is None or start < copy._starts[0]:
-            self._past_blocks += end - first + _COPY_BLOCKS - size
-            copy, size = self._copy(revision, first, end, stop), end - first + _COPY_BLOCKS
-            while self._past and self._past_blocks > _PAST_BLOCKS_MAX:
-                self._past_blocks -= self._past.pop(next(iter(self._past)))[1]
+        copy, size = self._copy(revision, first, end, stop), end - first + _COPY_BLOCKS
+        self._past_blocks += size - self._past.pop((revision, stop), (copy, 0))[1]
+        while self._past and self._past_blocks > _PAST_BLOCKS_MAX:
+            self._past_blocks -= self._past.pop(next(iter(self._past)))[1]
         self._past[revision, stop] = copy, size
         return copy
 

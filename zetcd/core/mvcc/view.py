@@ -195,8 +195,11 @@ class View:
         """
         if stop is not None and stop <= start:
             return 0, None
-        blocks = self.blocks().at(revision, start or FIRST, stop)
-        total, place, end = blocks.sum_full_blocks(start or FIRST, stop, revision)
+        start = start or FIRST
+        blocks = None if self._blocks is None else self._blocks.kept(revision, start, stop)
+        if blocks is None:
+            blocks = self.blocks().at(revision, start, stop)
+        total, place, end = blocks.sum_full_blocks(start, stop, revision)
         while place is not None and keys_max > 0:
             keys = min(_COUNT_BATCH_KEYS, keys_max)
             counted, following = self._visit(place, end, revision, keys)

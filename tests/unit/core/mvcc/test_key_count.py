@@ -235,6 +235,18 @@ def test_a_reader_scans_the_blocks_that_have_changed_once_for_a_revision(tmp_pat
     assert [steps(late, first) for first in (10, 40, 5_000)] == [1, 1, 1]
 
 
+@pytest.mark.interpreted
+def test_later_pages_do_not_load_the_blocks_again_after_a_creation(tmp_path):
+    store, blocks, versions = filled(tmp_path, 3_000), KeyBlocks(), set()
+    revision = store.applier.state.current_revision
+    for first in range(0, 50, 10):
+        request = RangeRequest(b"%05d" % first, b"1", 10, revision)
+        assert page(store, lambda: blocks, request)[1] == 3_000 - first
+        versions.add(blocks._version)
+        store.apply(PutRequest(b"02000+%d" % first))
+    assert len(versions) == 1
+
+
 def filled(directory: Path, keys: int) -> Store:
     store = Store(LmdbBackend(directory, map_bytes=1 << 26))
     store.finish()
