@@ -43,7 +43,7 @@ COUNTED_AT: Final = struct.Struct(">QQ")
 #: Layout of a block's record: number of live keys, number of index keys, and revision of the last change.
 BLOCK: Final = struct.Struct(">qQQ")
 
-#: The total size of a reader's copies, in blocks. They take at most 8 MiB, unless keys are longer than 60 bytes.
+#: The total size of a reader's copies, in blocks of about 128 bytes. Scans can split a block into a few more.
 _PAST_BLOCKS_MAX: Final = 65_536
 #: The memory that an empty copy takes, in blocks.
 _COPY_BLOCKS: Final = 16
