@@ -179,6 +179,7 @@ def test_a_large_list_is_read_once_unless_stalled_clients_hold_the_buffer():
     assert 0 < stage.gateway.facts()["read_twice"] <= 3
 
 
+@pytest.mark.interpreted
 def test_lists_that_are_read_twice_queue_no_more_than_the_buffer_for_slow_clients(monkeypatch):
     monkeypatch.setattr(ranges, "BUFFERED_BYTES_MAX", 3_000_000)
     monkeypatch.setattr(ranges, "LARGE_BUFFERED_BYTES_MAX", 3_000_000)
