@@ -53,11 +53,13 @@ function memberRow(overview, member, view) {
   const name = details
     ? h("button.link", { "aria-expanded": String(isOpen), onclick }, label(member))
     : h("strong", label(member));
-  const tone = member.state === "ok" ? "good" : ABSENT.includes(member.state) ? "bad" : "warn";
+  const hasLeader = overview.verdict.members.some((each) => each.is_leader);
+  const state = member.state === "ok" && !hasLeader ? "leaderless" : member.state;
+  const tone = state === "ok" ? "good" : ABSENT.includes(state) ? "bad" : "warn";
   const row = [
     [name, member.id === overview.verdict.seen_by && [" ", h("span.small.soft", "this member")]],
     member.is_leader ? "leader" : member.is_learner ? "learner" : "voter",
-    h(`span.state.${tone}`, member.state),
+    h(`span.state.${tone}`, state),
     known(member.lag, number),
     known(member.store_bytes || null, size),
   ];
