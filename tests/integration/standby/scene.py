@@ -84,6 +84,8 @@ class Process:
 class EtcdMember(Process):
     """An etcd member that advertises `client_port`, but listens on `hidden_port` when behind a standby."""
 
+    host = "127.0.0.1"
+
     def __init__(self, etcd, name):
         super().__init__(etcd.directory / f"{name}.log")
         self.etcd, self.name = etcd, name
