@@ -549,7 +549,8 @@ class RaftActor(Actor):
         self._report_serving_state(with_serving_state(self._info, self._core))
         # Drop this reference to the tail of the log, now that the core has the entries.
         self._wal_state = None
-        self._ticker = Ticker(self._ticker.seconds, self.clock.now())
+        # The first tick is due at once, because a sole voter campaigns on it.
+        self._ticker = Ticker(self._ticker.seconds, self.clock.now() - self._ticker.seconds)
         self._log.info(
             "raft started",
             term=wal.hard_state.term,
