@@ -10,13 +10,14 @@ from collections.abc import Iterable, Iterator, Mapping, Sequence
 from contextlib import ExitStack
 from itertools import product
 from pathlib import Path
+from random import Random
 from statistics import median
 from typing import Final, NamedTuple
 
 from bench import builds, tls
 from bench.guard import Refused, interruptible, only_one
 from bench.large_store.member import System
-from bench.large_store.steps import Plan, Run, Sizes, Times, churn
+from bench.large_store.steps import Plan, Run, Sizes, Times, churn, churn_periods
 from bench.peers.build import build_program
 from bench.report.markdown import for_both, markdown
 from bench.report.publishing import save_table
@@ -35,14 +36,16 @@ _SIZES: Final = (
     ("peak memory without the page cache, MB", 0),
     ("peak memory without the store, MB", 0),
 )
-#: The label, unit and target for each field of `Times`.
+_LOADED: Final = "just loaded"
+_CHURNED: Final = "under churn"
+#: The label and unit for each field of `Times`, and its targets after loading and under churn.
 _TIMES: Final = (
-    ("start after a power loss, s", 1, 1.5),
-    ("catch-up of a new member, s", 1, 1.5),
-    ("snapshot save, s", 1, 1.5),
-    ("restore and start, s", 1, 2),
-    ("median put meanwhile, ms", 0.001, 0),
-    ("99th percentile put meanwhile, ms", 0.001, 0),
+    ("start after a power loss, s", 1, 1.5, 1.25),
+    ("catch-up of a new member, s", 1, 1.5, 1.25),
+    ("snapshot save, s", 1, 1.1, 1.1),
+    ("restore and start, s", 1, 2, 2),
+    ("median put meanwhile, ms", 0.001, 0, 0),
+    ("99th percentile put meanwhile, ms", 0.001, 0, 0),
 )
 #: Tolerance for the scaling targets. Ten times as much data may take twelve times as long, and memory usage, which
 #: should be constant, may grow by at most this factor.
@@ -64,10 +67,11 @@ def costs_of(sizes: Sizes, times: Mapping[str, Times], *, is_slow: bool = False)
         Cost(name, value / _MB, target) for (name, target), value in zip(_SIZES, sizes, strict=True)
     ]
     for state, measured in times.items():
-        costs += [
-            Cost(f"{state}: {name}", value / unit, min(target, 1) if is_slow else target)
-            for (name, unit, target), value in zip(_TIMES, measured, strict=True)
-        ]
+        for (name, unit, loaded, churned), value in zip(_TIMES, measured, strict=True):
+            target = churned if state == _CHURNED else loaded
+            costs.append(
+                Cost(f"{state}: {name}", value / unit, min(target, 1) if is_slow else target)
+            )
     return costs
 
 
@@ -105,6 +109,17 @@ def manual_table(ours: Mapping[int, list[Cost]], theirs: Mapping[int, list[Cost]
     return markdown(("Cost", *for_both(*(f"{keys:,} values" for keys in ours))), rows)
 
 
+def _under_churn(runs: Sequence[Run], seconds: float) -> list[list[Times]]:
+    """Return the times of all runs for each moment at which the churn was interrupted."""
+    moments = []
+    for period in churn_periods(seconds, Random()):
+        for run in runs:
+            run.start()
+        asyncio.run(churn(runs, period))
+        moments.append([run.measure() for run in runs])
+    return moments
+
+
 def _measure(
     systems: Sequence[System], sizes: Sequence[int], plan: Plan, directory: Path
 ) -> dict[str, dict[int, list[Cost]]]:
@@ -119,13 +134,10 @@ def _measure(
             stack.callback(run.close)
             run.start()
             asyncio.run(run.load())
-            times[run] = {"just loaded": run.measure()}
-        if plan.churn_seconds:
-            for run in runs.values():
-                run.start()
-            asyncio.run(churn(list(runs.values())))
-            for run in runs.values():
-                times[run]["after churn"] = run.measure()
+            times[run] = {_LOADED: run.measure()}
+        if moments := _under_churn(list(runs.values()), plan.churn_seconds):
+            for run, own in zip(runs.values(), zip(*moments, strict=True), strict=True):
+                times[run][_CHURNED] = Times(*map(median, zip(*own, strict=True)))
         costs: dict[str, dict[int, list[Cost]]] = {each.name: {} for each in systems}
         for (keys, name), run in runs.items():
             is_slow = bool(plan.disk_bytes_per_second)

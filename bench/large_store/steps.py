@@ -39,6 +39,8 @@ _PROGRESS_SECONDS: Final = 10.0
 #: Kubernetes compacts six times in half an hour, each time up to the revision that was current at the previous
 #: compaction.
 _COMPACTIONS: Final = 6
+#: How often the churn is interrupted for a measurement.
+_MOMENTS: Final = 3
 #: Number of distinct values, chosen so that they do not all fit in a compressor's window.
 _VALUES: Final = 2_003
 _FIELDS: Final = ("name", "image", "mountPath", "reason", "lastTransitionTime", "resources")
@@ -113,6 +115,9 @@ class Run:
         self._put_seconds: list[float] = []
         self._next_progress = 0.0
         self._quota_bytes = 0
+        self._rng = Random(2)
+        #: The groups of puts that the churn has sent, and the revision up to which it compacts next.
+        self._churned = self._compact_revision = 0
 
     def start(self) -> None:
         """Start the member."""
@@ -140,28 +145,33 @@ class Run:
         self._quota_bytes, self._revision = status.db_size_in_use, status.header.revision
         await asyncio.to_thread(self._first.kill)
 
-    async def churn(self) -> None:
-        """Repeatedly overwrite values and compact the store, and then kill the member."""
-        rng, plan = Random(2), self._plan
+    async def churn(self, seconds: float) -> None:
+        """Continue to overwrite values and compact the store for ``seconds``, and then kill the member."""
+        rng, plan = self._rng, self._plan
         pause = _CHURN_PUTS / plan.puts_per_second
-        total = max(_COMPACTIONS, int(plan.churn_seconds / pause))
-        began, earlier = time.monotonic(), 0
+        total = max(1, int(seconds / pause))
+        per_compaction = max(1, int(plan.churn_seconds / pause / _COMPACTIONS))
+        began = time.monotonic()
         async with self._client() as client:
             for done in range(1, total + 1):
                 self._say(f"churn, {done / total:.0%}", is_progress=done > 1)
                 keys = [_key(rng.randrange(self._keys)) for _ in range(_CHURN_PUTS)]
                 puts = [PutRequest(key, rng.choice(self._values)) for key in keys]
                 await asyncio.gather(*(self._write(client, each) for each in puts))
-                if done % (total // _COMPACTIONS) == 0:
-                    if earlier:
-                        # An earlier attempt may have succeeded even though it timed out.
-                        with suppress(Compacted):
-                            await self._write(client, CompactionRequest(earlier))
-                    earlier = (await client.status()).header.revision
+                self._churned += 1
+                if self._churned % per_compaction == 0:
+                    await self._compact(client)
                 await asyncio.sleep(max(0.0, began + done * pause - time.monotonic()))
             self._revision = (await client.status()).header.revision
         self._say(f"churn took {time.monotonic() - began:.0f} s")
         await asyncio.to_thread(self._first.kill)
+
+    async def _compact(self, client: AsyncClient) -> None:
+        if self._compact_revision:
+            # An earlier attempt may have succeeded even though it timed out.
+            with suppress(Compacted):
+                await self._write(client, CompactionRequest(self._compact_revision))
+        self._compact_revision = (await client.status()).header.revision
 
     def sizes(self) -> Sizes:
         """Return the space that the first member uses now, and has used at its peak."""
@@ -309,9 +319,15 @@ class Run:
         return seconds[0]
 
 
-async def churn(runs: Sequence[Run]) -> None:
-    """Run the churn phase for all stores concurrently, since it is not timed."""
-    await asyncio.gather(*(run.churn() for run in runs))
+def churn_periods(seconds: float, rng: Random) -> list[float]:
+    """Divide the churn at random, so that no measurement keeps hitting the same phase of a checkpoint or compaction."""
+    weights = [rng.uniform(1, 3) for _ in range(_MOMENTS)]
+    return [seconds * each / sum(weights) for each in weights] if seconds else []
+
+
+async def churn(runs: Sequence[Run], seconds: float) -> None:
+    """Run one period of churn for all stores concurrently, since it is not timed."""
+    await asyncio.gather(*(run.churn(seconds) for run in runs))
 
 
 def _evict(paths: Iterable[Path]) -> None:

@@ -2,11 +2,13 @@
 
 from __future__ import annotations
 
+from random import Random
+
 import pytest
 import zstandard
 
 from bench.large_store.__main__ import beside_etcd, costs_of, growth, manual_table, medians
-from bench.large_store.steps import Sizes, Times, pods
+from bench.large_store.steps import Sizes, Times, churn_periods, pods
 
 SIZES, TIMES = Sizes(*[1e6] * 5), Times(*[1.0] * 6)
 ONES = costs_of(SIZES, {"loaded": TIMES})
@@ -29,6 +31,20 @@ def test_each_cost_is_held_against_its_target() -> None:
         "counted by the quota after loading, MB",
         "loaded: start after a power loss, s",
     ]
+
+
+def test_a_store_under_churn_has_stricter_targets() -> None:
+    states = ("just loaded", "under churn")
+    ours = costs_of(SIZES, dict.fromkeys(states, TIMES._replace(catch_up=1.4)))
+    theirs = costs_of(SIZES, dict.fromkeys(states, TIMES))
+    assert missed(beside_etcd(10, ours, theirs)) == ["under churn: catch-up of a new member, s"]
+
+
+def test_the_churn_is_interrupted_at_three_random_moments() -> None:
+    periods = churn_periods(90, Random(1))
+    assert len(set(periods)) == 3
+    assert sum(periods) == pytest.approx(90)
+    assert churn_periods(0, Random(1)) == []
 
 
 def test_on_a_slow_disk_no_step_may_take_longer_than_etcds() -> None:
