@@ -1,8 +1,8 @@
 """`python -m bench production`: a busy host, an idle member, long lists and disks that suddenly become slow.
 
-one     a single member's puts while every core is busy, its memory with a small store, and its throughput
+one     a single member's puts while every core is busy, its memory, the time of a command, and its throughput
 three   three members' idle CPU, their puts at everyday rates, and their throughput and elections when saturated
-lists   the time to list all values of a single member: whole, as a stream, and only the keys
+lists   the time to list all values: in pages from three members, whole, as a stream, only the keys, and by a watch
 sudden  the puts that fail when the disks of all three members go from fast to 1 s per request; needs root
 
 Each figure is the median of the rounds, and each count is their total.

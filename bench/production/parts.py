@@ -4,19 +4,25 @@ from __future__ import annotations
 
 import math
 import os
+import subprocess
+import sys
+import time
 from collections.abc import Callable, Iterator, Sequence
 from concurrent.futures import ThreadPoolExecutor, wait
 from contextlib import ExitStack, contextmanager
 from dataclasses import replace
 from functools import partial
+from statistics import median
 from typing import Final, NamedTuple
 
+from bench import builds, tls
 from bench.curve import EVERYDAY_RATES, idle_cores, measure_point
 from bench.drivers import load_keys, run_go
 from bench.histogram import Histogram
 from bench.memory import memory_of
+from bench.peers.build import build_program
 from bench.results import CurvePoint, Report, Spec
-from bench.session import Options, start_cluster
+from bench.session import ETCD, Options, start_cluster
 from bench.sweep.calls import DEADLINE_SECONDS
 from bench.sweep.rig import mount
 from bench.systems import Cluster
@@ -34,7 +40,15 @@ _SAMPLE_SECONDS: Final = 0.05
 #: How long the clusters serve puts on fast disks before the disks become slow. On busy cores, a new member can take
 #: over 5 s to create its reserve, and the failures of a member without one would outweigh all others.
 _FAST_SECONDS: Final = 20.0
-_LISTS: Final = {"list": "all values", "list-stream": "as a stream", "list-keys": "only the keys"}
+_LISTS: Final = {
+    "list": "all values",
+    "list-stream": "as a stream",
+    "list-keys": "only the keys",
+    "catch-up": "as the events of a watch that catches up",
+}
+_PAGE_KEYS: Final = 500
+_COMMANDS: Final = {"put": ("put", "key", "value"), "get": ("get", "key")}
+_COMMAND_RUNS: Final = 9
 
 
 class Plan(NamedTuple):
@@ -121,7 +135,30 @@ def _one(cluster: Cluster, plan: Plan) -> Figures:
     with _busy_cores(cluster):
         put = _median_put(cluster, EVERYDAY_RATES[0], plan.options)
     memory = sum(memory_of(cluster.members[0].pid)) / 1e6
-    return {BUSY_PUT: put, MEMORY: memory} | _saturate(cluster, plan.options)
+    commands = {
+        Row(f"`{name}` with etcdctl or zetcdctl, ms"): _command(cluster, plan.options, words)
+        for name, words in _COMMANDS.items()
+    }
+    return {BUSY_PUT: put, MEMORY: memory} | commands | _saturate(cluster, plan.options)
+
+
+def _command(cluster: Cluster, options: Options, words: Sequence[str]) -> float:
+    """Return the median milliseconds that the system's own command-line client takes, including its start."""
+    program = [sys.executable, "-c", "from zetcd.commands.zetcdctl.main import main; main()"]
+    if cluster.system == ETCD:
+        program = [str(build_program("etcdctl"))]
+    elif cluster.system in options.builds:
+        program = [*builds.prefix(options.builds[cluster.system]), *program]
+    url = tls.url_of(cluster.endpoints[0])
+    flags = [f"--endpoints={url}", *tls.client_flags(url, "cacert", "cert", "key")]
+    seconds = []
+    for _ in range(_COMMAND_RUNS):
+        began = time.monotonic()
+        # With a timeout, `run` would poll for the exit, which distorts the time. The clients have their own.
+        if subprocess.run([*program, *flags, *words], capture_output=True, check=False).returncode:
+            return math.inf
+        seconds.append(time.monotonic() - began)
+    return 1000 * median(seconds)
 
 
 def _three(cluster: Cluster, plan: Plan) -> Figures:
@@ -135,17 +172,30 @@ def _three(cluster: Cluster, plan: Plan) -> Figures:
     return figures | {Row("elections under that load", is_count=True): _term(cluster) - term}
 
 
-def _lists(cluster: Cluster, plan: Plan) -> Figures:
+def _load_for_lists(cluster: Cluster, plan: Plan) -> Spec:
     store = {"preload": plan.list_values, "value_bytes": LIST_VALUE_BYTES, "is_binary": True}
     spec = _spec(cluster, plan.options, clients=2, **store)
     load_keys(spec)
-    spec |= {"is_loaded": True}
+    return spec | {"is_loaded": True}
+
+
+def _median_list(spec: Spec) -> float:
+    report = run_go(spec)
+    return math.inf if report.failed else milliseconds(report, 0.5)
+
+
+def _pages(cluster: Cluster, plan: Plan) -> Figures:
+    spec = _load_for_lists(cluster, plan) | {"kind": "list-pages", "limit": _PAGE_KEYS}
+    return {Row(f"in pages of {_PAGE_KEYS} from three members in turn, ms"): _median_list(spec)}
+
+
+def _whole_lists(cluster: Cluster, plan: Plan) -> Figures:
+    spec = _load_for_lists(cluster, plan)
     # Sampling the memory takes CPU time, so it has a pass of its own, which also serves as a warm-up.
     peak = _peak_heap_bytes(cluster, spec | {"kind": "list", "seconds": 0.5})
-    figures = {}
-    for kind, name in _LISTS.items():
-        report = run_go(spec | {"kind": kind})
-        figures[Row(f"{name}, ms")] = math.inf if report.failed else milliseconds(report, 0.5)
+    figures = {
+        Row(f"{name}, ms"): _median_list(spec | {"kind": kind}) for kind, name in _LISTS.items()
+    }
     return figures | {Row("peak memory without the store, MB"): peak / 1e6}
 
 
@@ -167,6 +217,12 @@ def _in_turn(
         with _running(start_cluster(system, plan.options, members)) as cluster:
             found[system] = measure(cluster, plan)
     return found
+
+
+def _lists(systems: Sequence[str], plan: Plan) -> dict[str, Figures]:
+    paged = _in_turn(MEMBERS, _pages, systems, plan)
+    whole = _in_turn(1, _whole_lists, systems, plan)
+    return {system: paged[system] | whole[system] for system in systems}
 
 
 def _sudden(systems: Sequence[str], plan: Plan) -> dict[str, Figures]:
@@ -214,6 +270,6 @@ def _put_to_all(clusters: Sequence[Cluster], plan: Plan, seconds: float) -> list
 PARTS: Final[dict[str, Callable[[Sequence[str], Plan], dict[str, Figures]]]] = {
     "one": partial(_in_turn, 1, _one),
     "three": partial(_in_turn, MEMBERS, _three),
-    "lists": partial(_in_turn, 1, _lists),
+    "lists": _lists,
     "sudden": _sudden,
 }

@@ -30,6 +30,7 @@ from bench.session import NATIVE, Options, run_rounds, start_cluster
 from bench.systems import ClusterFailed, etcd_cluster
 from bench.systems.member import dead_actors
 from bench.systems.standby import Standby
+from bench.workloads import BY_NAME
 from tests.integration.cluster import wait_until
 from tests.integration.devices import require_devices
 from tests.ports import free_base_port, free_ports
@@ -100,6 +101,19 @@ def test_a_delay_of_5_ms_is_part_of_each_put_of_a_curve(system: str, tmp_path: P
             assert min(timeit.repeat(lambda: client.put(b"k", b"v"), number=1, repeat=50)) >= 0.005
         point = measure_point(cluster, CurvePoint(system, "one", 0, "put", 300), options)
     assert (point.failed, point.p99_ms >= point.p50_ms >= 5) == (0, True)
+
+
+@pytest.mark.timeout(2000)
+def test_a_paged_list_and_a_watch_read_every_loaded_key(tmp_path: Path) -> None:
+    program("etcd")
+    program("loadgen")
+    options = Options(base_port=free_base_port(_PORTS_OF_A_CLUSTER), runs_dir=tmp_path)
+    with start_cluster("etcd", options, members=1) as cluster:
+        spec = BY_NAME["put-1"].spec(cluster.endpoints, seconds=0.3, warmup=0)
+        spec |= {"preload": 25, "limit": 10}
+        for kind in ("list-pages", "catch-up"):
+            report = run_go(spec | {"kind": kind})
+            assert (report.operations > 0, report.errors) == (True, {})
 
 
 @pytest.mark.timeout(2000)

@@ -26,6 +26,12 @@ func (r *Run) operation() (Operation, error) {
 		// With responses this large, a heap that keeps growing would cost more than the collector does.
 		debug.SetGCPercent(100)
 		return r.listWhole, nil
+	case "list-pages":
+		debug.SetGCPercent(100)
+		return r.pagedList()
+	case "catch-up":
+		debug.SetGCPercent(100)
+		return r.catchUp, nil
 	case "mixed":
 		return r.mixed, nil
 	case "cas":
