@@ -16,6 +16,7 @@ from tests.integration.checkpointing import (
     fact,
     frequent,
     grow_until_released,
+    newest_checkpoint,
     settled_content,
     wait_checkpoints,
 )
@@ -90,3 +91,13 @@ def test_log_and_checkpoints_keep_to_the_sizing_rule(cluster: Cluster) -> None:
         )
 
     wait_until(keeps_to_it, "old checkpoints and their log are gone")
+
+
+def test_with_default_settings_a_few_large_entries_are_not_replayed(tmp_path: Path) -> None:
+    with Cluster(tmp_path, 1) as cluster:
+        node = cluster.leader()
+        with Client(node.endpoint) as client:
+            for number in range(66):
+                client.put(b"large/%d" % number, bytes(1 << 20))
+        wait_checkpoints(node)
+        assert newest_checkpoint(node) >= 64

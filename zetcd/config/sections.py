@@ -259,7 +259,8 @@ class SnapshotConfig:
         shared=True,
     )
     #: Amount of new log data, in bytes, that triggers a checkpoint even if ``snapshot-count`` has not been reached.
-    #: Without this limit, large entries would make the log very large and slow to replay after a restart.
+    #: Unless you raise this setting or ``snapshot-count``, a disk that syncs within 8 ms gets its checkpoint earlier,
+    #: when the log has grown by 64 MiB and by the size of the previous checkpoint. ``log-bytes-min`` always applies.
     log_bytes_max: int = setting(
         1 * GIB, "bytes; limits log replay time", low=64 * KIB, high=1024 * GIB, shared=True
     )

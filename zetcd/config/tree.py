@@ -146,8 +146,8 @@ class Config:
     initial_election_tick_advance: bool = setting(True)
     #: Whether a member checks that it could win an election before incrementing its term.
     pre_vote: bool = setting(True, shared=True)
-    #: Minimum number of applied entries between checkpoints. A checkpoint also waits until the log has grown by
-    #: ``[snapshot] log-bytes-min``.
+    #: Number of applied entries that triggers a checkpoint, once the log has also grown by ``[snapshot]
+    #: log-bytes-min``. An entry can hold many requests, so a large log triggers one too; see ``log-bytes-max``.
     snapshot_count: int = setting(10_000, "entries", low=1, high=100_000_000, shared=True)
     #: Number of log entries to retain from before a checkpoint, so that slow followers can catch up.
     snapshot_catchup_entries: int = setting(5000, "entries", low=0, high=100_000_000, shared=True)

@@ -54,6 +54,19 @@ class CheckpointPauses(NamedTuple):
 PAUSES = CheckpointPauses()
 #: How often a reader polls while waiting for a compaction to finish.
 WAITING_SECONDS: Final = 0.01
+#: A disk is slow if the log asks for longer pauses than this, which it does when its syncs take more than 8 ms.
+_SLOW_DISK_PAUSE_SECONDS: Final = 0.04
+
+
+def _policy_options(config: Config) -> PolicyOptions:
+    """Return the policy's thresholds. A user who has raised one of the two triggers gets no early checkpoints."""
+    own, default = config.snapshot, Config()
+    is_deferred = (
+        config.snapshot_count > default.snapshot_count
+        or own.log_bytes_max > default.snapshot.log_bytes_max
+    )
+    early = None if is_deferred else default.snapshot.log_bytes_min
+    return PolicyOptions(config.snapshot_count, own.log_bytes_min, own.log_bytes_max, early)
 
 
 class Checkpointer:
@@ -79,11 +92,7 @@ class Checkpointer:
         self._report_damage = report_damage
         self._pauses = pauses
         self._wal_dir = Path(config.wal_dir)
-        self._options = PolicyOptions(
-            entries_min=config.snapshot_count,
-            log_bytes_min=config.snapshot.log_bytes_min,
-            log_bytes_max=config.snapshot.log_bytes_max,
-        )
+        self._options = _policy_options(config)
         self._checkpoints_kept = config.snapshot.checkpoints_kept
         self._pause_seconds = files.slice_bytes / config.snapshot.write_bytes_per_second
         #: The log size that the wal actor last reported, or None before its first report.
@@ -261,6 +270,8 @@ class Checkpointer:
                 store.size().used_bytes, 0 if content is None else content.content_bytes
             ),
             last_index=size.last_index,
+            file_bytes=0 if newest is None else newest.trailer.file_bytes,
+            is_disk_slow=size.pause_seconds > _SLOW_DISK_PAUSE_SECONDS,
         )
         is_wanted = any(
             index < each <= self._applied_index
@@ -314,6 +325,7 @@ class Checkpointer:
             self._abort(error, now)
 
     def _step_draft(self, draft: CheckpointDraft, now: float) -> None:
+        waited = self._clock.run_queue_seconds()
         try:
             if draft.has_slice_to_flush:
                 # Flush before copying more data. Otherwise, the kernel would write out all dirty pages in one burst
@@ -329,7 +341,9 @@ class Checkpointer:
             self._abort(error, now)
         else:
             if info is None:
-                self._next_step = now + self._pause_after(draft, self._clock.now() - now)
+                # A wait for a core is not work, whereas a wait for the disk is.
+                waited = max(0.0, self._clock.run_queue_seconds() - waited)
+                self._next_step = now + self._pause_after(draft, self._clock.now() - now - waited)
             else:
                 self._on_created(info)
 

@@ -1,24 +1,28 @@
 """Decides when the next checkpoint is due. This module does not write checkpoints.
 
 A checkpoint copies the entire store, no matter how little has changed. To justify that cost, a checkpoint is not due
-until the log has grown by a quarter of the copy's size. This rule also bounds the log size and the amount of log to
-replay after a crash.
+until the log has grown by a quarter of the copy's size. It is then due after ``snapshot-count`` entries.
+
+One entry can hold many requests, so that count does not bound the time to replay the log. A checkpoint is therefore
+also due *early*, as soon as the log is as large as the previous checkpoint's file, so that it about doubles the writes.
+A slow disk has no bandwidth to spare for that, so its log must first be several times as large as the copy.
 
 Only applied entries count toward log growth, because a checkpoint taken during log replay covers only the entries
 applied so far.
 
 Worked example with the defaults (a ``snapshot-count`` of 10,000 entries and at least 64 MiB of log)
 
-    ===================  ==================  ===============  =========================
-    entries since mark   log since mark      size of a copy   due?
-    ===================  ==================  ===============  =========================
-    9,999                200 MiB             100 MiB          no: too few entries
-    10,000               60 MiB              1 MiB            no: the log is too small
-    10,000               70 MiB              1 MiB            yes
-    50,000               200 MiB             1 GiB            no: less than a quarter
-    2,000                1.1 GiB             1 GiB            yes: the log is too large
-    0                    anything            anything         no: nothing has changed
-    ===================  ==================  ===============  =========================
+    ==========  ==========  =========  =============  ====  =========================
+    entries     log         copy       previous file  disk  due?
+    ==========  ==========  =========  =============  ====  =========================
+    10,000      60 MiB      1 MiB      any            any   no: the log is too small
+    50,000      200 MiB     1 GiB      any            any   no: less than a quarter
+    10,000      70 MiB      100 MiB    any            any   yes
+    2,000       70 MiB      100 MiB    100 MiB        any   no: too few entries
+    2,000       70 MiB      100 MiB    25 MiB         fast  yes: early
+    2,000       70 MiB      100 MiB    25 MiB         slow  no: too few entries
+    2,000       1.1 GiB     1 GiB      any            any   yes: the log is too large
+    ==========  ==========  =========  =============  ====  =========================
 """
 
 from __future__ import annotations
@@ -30,6 +34,8 @@ from zetcd.common.scalars import Index
 
 #: A checkpoint is due only after the log has grown by at least ``copy_bytes / COPY_SHARE``.
 COPY_SHARE: Final = 4
+#: On a slow disk, an early checkpoint waits for a log of this many times ``copy_bytes``.
+_SLOW_DISK_COPIES: Final = 8
 #: By default, a store of this size or smaller retains two checkpoints and the corresponding log. A larger store retains
 #: only one checkpoint to save space.
 SMALL_STORE_BYTES: Final = 128 * 1024 * 1024
@@ -45,6 +51,8 @@ class PolicyOptions:
     log_bytes_min: int
     #: Once the log has grown by this many bytes, ``entries_min`` no longer applies.
     log_bytes_max: int
+    #: Minimum log growth before an early checkpoint, or None if checkpoints are never early.
+    early_bytes_min: int | None = None
 
 
 class LogGrowth(NamedTuple):
@@ -62,6 +70,10 @@ class LogGrowth(NamedTuple):
     copy_bytes: int = 0
     #: The last index in the log, or 0 to use the applied index.
     last_index: Index = 0
+    #: Size in bytes of the newest checkpoint's file, or 0 if there is none.
+    file_bytes: int = 0
+    #: Whether the log's recent syncs were slow.
+    is_disk_slow: bool = False
 
 
 def kept_count(configured: int, store_bytes: int) -> int:
@@ -83,4 +95,7 @@ def is_due(growth: LogGrowth, options: PolicyOptions) -> bool:
         log_bytes = log_bytes * entries // max(1, growth.last_index - growth.marked_index)
     if log_bytes < max(options.log_bytes_min, growth.copy_bytes // COPY_SHARE):
         return False
-    return entries >= options.entries_min or log_bytes >= options.log_bytes_max
+    if entries >= options.entries_min or log_bytes >= options.log_bytes_max:
+        return True
+    cost = _SLOW_DISK_COPIES * growth.copy_bytes if growth.is_disk_slow else growth.file_bytes
+    return options.early_bytes_min is not None and log_bytes >= max(options.early_bytes_min, cost)

@@ -37,10 +37,13 @@ class Copy:
         self.is_open = True
         #: The time at which each slice finished being read. Every read advances the clock.
         self.read_at: list[float] = []
+        #: How long each read also waits for a core.
+        self.waited_seconds = 0.0
 
     def pread(self, size: int, offset: int) -> bytes:
         assert self.is_open, "read after its store was closed"
-        self._clock.advance(0.004)
+        self._clock.advance(0.004 + self.waited_seconds)
+        self._clock.waited_seconds += self.waited_seconds
         self.read_at.append(self._clock.now())
         return self._content[offset : offset + size]
 
@@ -56,6 +59,7 @@ class Store:
         self._clock = clock
         self._backend = MemoryBackend()
         self.copies: list[Copy] = []
+        self.used_bytes = Copy.bytes_total
 
     def apply(self, index: int) -> None:
         with self._backend.write() as transaction:
@@ -68,7 +72,7 @@ class Store:
         return self._backend.read()
 
     def size(self) -> BackendSize:
-        return BackendSize(Copy.bytes_total, Copy.bytes_total)
+        return BackendSize(self.used_bytes, self.used_bytes)
 
     def begin_copy(self) -> Copy:
         with self.read() as transaction:
@@ -98,10 +102,12 @@ class Bench:
         self.checkpointer = self.restarted()
 
     def restarted(self, wal_dir: str = "/no/log") -> Checkpointer:
-        self.files.prepare()
-        config = Config(
-            wal_dir=wal_dir, snapshot_count=10, snapshot=SnapshotConfig(log_bytes_min=0)
+        return self.configured(
+            Config(wal_dir=wal_dir, snapshot_count=10, snapshot=SnapshotConfig(log_bytes_min=0))
         )
+
+    def configured(self, config: Config) -> Checkpointer:
+        self.files.prepare()
         return Checkpointer(
             config,
             self.files,
@@ -201,6 +207,51 @@ def test_a_copy_leaves_half_of_the_time_to_others(bench: Bench) -> None:
     bench.log()
     bench.turns(12)
     assert bench.store.copies[0].read_at == pytest.approx([0.006, 0.014, 0.022, 0.030])
+
+
+def test_a_copy_does_not_pause_for_its_wait_for_a_core(bench: Bench) -> None:
+    bench.store.apply(20)
+    bench.log()
+    bench.turns(1)
+    (copy,) = bench.store.copies
+    copy.waited_seconds = 0.001
+    bench.turns(11)
+    assert copy.read_at == pytest.approx([0.007, 0.015, 0.023, 0.031])
+
+
+@pytest.mark.parametrize(
+    ("count", "settings", "log_mib", "is_made"),
+    [
+        (10_000, {}, 63, False),
+        (10_000, {}, 64, True),
+        (5_000, {}, 64, True),
+        (100_000, {}, 1023, False),
+        (100_000, {}, 1024, True),
+        (10_000, {"log_bytes_max": 2048 << 20}, 2047, False),
+        (10_000, {"log_bytes_max": 8 << 20, "log_bytes_min": 0}, 8, True),
+        (10_000, {"log_bytes_min": 0}, 63, False),
+        (10_000, {"log_bytes_min": 256 << 20}, 255, False),
+        (10_000, {"log_bytes_min": 256 << 20}, 256, True),
+    ],
+)
+def test_a_few_large_entries_get_a_checkpoint_unless_a_setting_defers_it(
+    bench, count, settings, log_mib, is_made
+):
+    config = Config(wal_dir="/no/log", snapshot_count=count, snapshot=SnapshotConfig(**settings))
+    bench.checkpointer = bench.configured(config)
+    bench.store.apply(2_500)
+    bench.checkpointer.log_size(LogSize(2_500, 0, log_mib << 20))
+    bench.turns(12)
+    assert bench.indexes() == ([2_500] if is_made else [])
+
+
+def test_an_early_checkpoint_waits_while_the_disk_is_slow(bench: Bench) -> None:
+    bench.store.used_bytes = 100 << 20
+    bench.store.apply(9)
+    for pause, expected in ((0.05, []), (0.01, [9])):
+        bench.checkpointer.log_size(LogSize(9, 0, 100 << 20, pause_seconds=pause))
+        bench.turns(12)
+        assert bench.indexes() == expected
 
 
 def test_nothing_is_made_before_enough_entries(bench: Bench) -> None:

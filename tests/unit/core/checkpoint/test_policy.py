@@ -10,6 +10,7 @@ from zetcd.core.checkpoint.policy import LogGrowth, PolicyOptions, is_due, kept_
 
 MIB = 1 << 20
 OPTIONS = PolicyOptions(entries_min=10_000, log_bytes_min=64 * MIB, log_bytes_max=1024 * MIB)
+EARLY = PolicyOptions(10_000, 64 * MIB, 1024 * MIB, early_bytes_min=64 * MIB)
 
 
 @pytest.mark.parametrize(
@@ -29,6 +30,28 @@ OPTIONS = PolicyOptions(entries_min=10_000, log_bytes_min=64 * MIB, log_bytes_ma
 def test_entries_and_bytes_decide(entries: int, log_mib: int, live_mib: int, *, due: bool) -> None:
     growth = LogGrowth(500 + entries, 500, log_mib * MIB, 500, live_mib * MIB)
     assert is_due(growth, OPTIONS) is due
+
+
+@pytest.mark.parametrize("entries", [1, 2_500, 9_999])
+@pytest.mark.parametrize(
+    ("copy_mib", "file_mib", "is_slow", "due_mib"),
+    [
+        (1, 0, False, 64),
+        (900, 200, False, 225),
+        (300, 300, False, 300),
+        (8192, 2048, False, 2048),
+        (1, 1, True, 64),
+        (20, 5, True, 160),
+        (900, 200, True, 1024),
+    ],
+)
+def test_bytes_bound_the_log_however_requests_are_batched(
+    entries, copy_mib, file_mib, is_slow, due_mib
+):
+    growth = LogGrowth(500 + entries, 500, due_mib * MIB, 500, copy_mib * MIB)
+    growth = growth._replace(file_bytes=file_mib * MIB, is_disk_slow=is_slow)
+    assert is_due(growth, EARLY)
+    assert not is_due(growth._replace(bytes_since_mark=due_mib * MIB - 1), EARLY)
 
 
 def test_during_a_replay_only_the_applied_log_counts() -> None:
