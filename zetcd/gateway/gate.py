@@ -5,7 +5,8 @@ This member's store may be stale, so the gate also rechecks any rejection that d
     refused ──► read round ──► the read index is applied ──► the step is retried; this result is final
                     └─► no leader, or timed out ──► `Unhealthy`: the client retries, possibly elsewhere
 
-Invariant: each waiter's callback is invoked exactly once, no later than its deadline.
+Invariant: each waiter's callback is invoked exactly once, no later than its deadline. The exception is a status call
+that waits for a rebuild, which is dropped within a second of being closed.
 """
 
 from __future__ import annotations
@@ -131,6 +132,8 @@ class _Waiter:
         self.started = started
         self.deadline = deadline
         self.then = then
+        #: The request, if it may wait beyond ``deadline`` for as long as it is open.
+        self.pending: Pending | None = None
 
 
 def unconfirmed_error(refusal: ZetcdError) -> ZetcdError:
@@ -198,6 +201,14 @@ class ReadinessGate:
         """Run ``step`` on a request once the member can serve it, or reject the request."""
         self.admit(need, pending.started, partial(self._on_admitted, pending, step))
 
+    def admit_when_rebuilt(self, pending: Pending, step: Step) -> None:
+        """Run ``step`` once the store has been rebuilt. As in etcd, only the client limits the wait."""
+        then = partial(self._on_admitted, pending, step)
+        held = _Waiter(Requirement.STATUS_WITH_DATA, pending.started, pending.deadline, then)
+        held.pending = pending
+        pending.deadline = pending.client_deadline or float("inf")
+        self._decide(held, pending.started)
+
     def _on_admitted(self, pending: Pending, step: Step, refusal: ZetcdError | None) -> None:
         if refusal is not None or self.is_primary or not self.try_redirect(pending, step):
             self._continue(pending, step, refusal)
@@ -228,6 +239,10 @@ class ReadinessGate:
             # Catch up before rejecting the request, because this learner or standby may already have been promoted.
             then = partial(self._decide_unless_promoted, held, obstacle)
             self.confirm(held.started, held.deadline, then, awaits_leader=self.awaits_leader)
+        elif held.pending is not None and obstacle is Obstacle.REBUILDING:
+            if held.pending.is_open:
+                self._held.append(held)
+                self.due_at = min(self.due_at, now + _AFTER_DEADLINE_SECONDS)
         elif now < held.deadline and self._should_wait(obstacle):
             self._held.append(held)
             self.due_at = min(self.due_at, held.deadline)

@@ -27,9 +27,10 @@ from zetcd.errors import (
 from zetcd.gateway.options import GatewayOptions
 from zetcd.gateway.pending import Pending, Replies
 from zetcd.gateway.read_server import ReadServer
-from zetcd.gateway.transport.grpc.head import Head, parse_timeout
+from zetcd.gateway.transport.grpc.head import Head, is_own_client, parse_timeout
 from zetcd.health import assess
 from zetcd.messages.cluster import (
+    REBUILDING,
     DefragmentResponse,
     HealthRequest,
     HealthResponse,
@@ -82,7 +83,7 @@ def _part_timeout_seconds(pending: Pending) -> float:
     if text := head.get("zetcd-part-timeout"):
         return parse_timeout(text.encode()) or 0.0
     # Before 0.8.0, zetcd's client enforced its timeout without sending it.
-    return _USUAL_TIMEOUT_SECONDS if (head.get("user-agent") or "").startswith("zetcd") else 0.0
+    return _USUAL_TIMEOUT_SECONDS if is_own_client(head) else 0.0
 
 
 class Maintenance:
@@ -121,7 +122,14 @@ class Maintenance:
         wants_view = any(type(each.request) is HealthRequest for each in self._statuses)
         return RaftStatusRequest(self._last_status_id, wants_view)
 
-    def raft_status(self, status: RaftStatus, members: MemberTable, *, needs_user: bool) -> None:
+    def raft_status(
+        self,
+        status: RaftStatus,
+        members: MemberTable,
+        *,
+        needs_user: bool,
+        is_rebuilding: bool = False,
+    ) -> None:
         """Respond to the pending status and health requests. ``needs_user`` is true if authentication is enabled."""
         if status.request_id != self._last_status_id:
             return
@@ -140,6 +148,7 @@ class Maintenance:
             raft_applied_index=status.applied,
             errors=(
                 *(() if status.leader else (NoLeader.text,)),
+                *((REBUILDING,) if is_rebuilding else ()),
                 *map(alarm_text, self._reads.alarms()),
             ),
             db_size_in_use=size.used_bytes,

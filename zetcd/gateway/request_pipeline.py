@@ -38,10 +38,11 @@ from zetcd.gateway.request_queues import RequestQueues, ToApply, ToRaft
 from zetcd.gateway.routing import RequestRouter
 from zetcd.gateway.timeouts import Timeouts
 from zetcd.gateway.traffic import CALL_BYTES, TrafficSampler
+from zetcd.gateway.transport.grpc.head import Head, is_own_client
 from zetcd.gateway.write_check import WriteCheck
 from zetcd.health.serving import Obstacle, Requirement
 from zetcd.messages.base import Message
-from zetcd.messages.cluster import AlarmType
+from zetcd.messages.cluster import AlarmType, StatusRequest
 from zetcd.messages.fence import FenceRequest
 from zetcd.messages.kv import RangeRequest, ResponseHeader
 from zetcd.messages.node import LeaderInfo, MetricSample
@@ -113,15 +114,29 @@ class RequestPipeline:
             traffic.sample_call(pending)
         if pending.body_bytes > self._options.request_bytes_max:
             checks.check_size(pending.body_bytes, self._options.request_bytes_max)
-        self._timeouts.record(pending)
         if not self.gate.is_clear:
-            self.gate.admit_request(self._requirement_of(pending.request), pending, self._process)
+            self._admit(pending)
             return
+        self._timeouts.record(pending)
         try:
             self._process(pending)
         except ZetcdError as error:
             if not self.gate.try_defer(pending, error, self._process):
                 raise
+
+    def _admit(self, pending: Pending) -> None:
+        head = pending.credentials
+        # zetcd's clients use the status call as their handshake, and find the rebuild among its errors.
+        is_foreign = isinstance(head, Head) and not is_own_client(head)
+        if (
+            is_foreign
+            and type(pending.request) is StatusRequest
+            and self.serving_state.is_rebuilding
+        ):
+            self.gate.admit_when_rebuilt(pending, self._process)
+        else:
+            self.gate.admit_request(self._requirement_of(pending.request), pending, self._process)
+        self._timeouts.record(pending)
 
     def _requirement_of(self, request: Message) -> Requirement:
         need = requirement_of(request)

@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 from enum import IntEnum
+from typing import Final
 
 from zetcd.common.scalars import Index, NodeID, Revision, Term
 from zetcd.messages.base import Message
@@ -96,6 +97,10 @@ class MemberPromoteResponse(Message, frozen=True, tag=107):
 
 class StatusRequest(Message, frozen=True, tag=31):
     """Gets the status of the serving member. This request does not require a leader."""
+
+
+#: The entry in `StatusResponse.errors` of a member whose store does not have its data yet.
+REBUILDING: Final = "this member is still rebuilding its store"
 
 
 class StatusResponse(Message, frozen=True, tag=95):

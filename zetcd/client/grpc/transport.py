@@ -74,10 +74,12 @@ class GrpcTransport:
         self._relay = Relay(address, tls, options.connect_timeout, options.tls.server_name)
         self._wakeup = socket.socketpair()
         self._is_woken = False
+        # Members recognize zetcd's clients by the start of the user agent.
+        family = "" if options.client.startswith("zetcd") else "zetcd-python "
         self._connection = Connection(
             authority=address.authority,
             scheme=address.scheme,
-            agent=f"{options.client}/{__version__}",
+            agent=f"{family}{options.client}/{__version__}",
         )
         self._adapter = GrpcAdapter(
             self._connection,

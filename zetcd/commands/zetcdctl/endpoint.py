@@ -24,12 +24,14 @@ from zetcd.commands.zetcdctl.printer import (
     Origin,
     StatusList,
 )
-from zetcd.errors import PermissionDenied, ZetcdError
+from zetcd.errors import PermissionDenied, Unhealthy, ZetcdError
+from zetcd.messages.cluster import REBUILDING, StatusResponse
 
 T = TypeVar("T")
 
 #: The key that etcdctl reads to check an endpoint's health. The key does not have to exist.
 _HEALTH_KEY: Final = b"health"
+_POLL_SECONDS: Final = 0.1
 
 
 @click.group("endpoint", cls=CtlGroup, short_help="Endpoint related commands")
@@ -136,12 +138,22 @@ def status(cli: Cli, *, cluster: bool) -> None:
     urls = endpoints_of(cli, is_cluster=cluster or cli.is_for_cluster)
 
     def ask(url: str, client: Client) -> EndpointStatus:
-        response = client.status()
+        response = _status_with_data(client, cli.flags.command_timeout)
         return EndpointStatus(url, Origin(client.cluster_id, client.member_id), response)
 
     found, error = _query_each(cli, urls, "status", ask)
     cli.show(StatusList(tuple(found)))
     _end(error)
+
+
+def _status_with_data(client: Client, seconds: float) -> StatusResponse:
+    """Wait for a member to rebuild its store, as etcdctl does, so that success means that the member is back."""
+    deadline = time.monotonic() + seconds
+    while REBUILDING in (response := client.status()).errors:
+        if time.monotonic() >= deadline:
+            raise Unhealthy(REBUILDING)
+        time.sleep(_POLL_SECONDS)
+    return response
 
 
 @command("hashkv", short_help="Prints the KV history hash for each endpoint")

@@ -13,6 +13,7 @@ from typing import Final
 from zetcd.errors import Code, Unhealthy
 from zetcd.gateway.pending import Pending
 from zetcd.gateway.transport.grpc import GrpcStatus, Head, Transport
+from zetcd.gateway.transport.grpc.head import is_own_client
 from zetcd.gateway.transport.http import HTTP_TOKENS, HttpTransport
 
 #: How long to delay the handshake on a new gRPC connection. This is longer than clientv3 waits before reopening a
@@ -131,8 +132,3 @@ def keeps_retrying(token: int, head: Head) -> bool:
 
 def _is_clientv3(head: Head) -> bool:
     return head.get("client-api-version") is not None and not is_own_client(head)
-
-
-def is_own_client(head: Head) -> bool:
-    """Return whether a call comes from zetcd's Python client."""
-    return (head.get("user-agent") or "").startswith("zetcd")

@@ -28,7 +28,6 @@ from zetcd.gateway.etcd.call_transport import CallSockets, SplitTransport
 from zetcd.gateway.etcd.client_redirector import (
     HANDSHAKE_DELAY_SECONDS,
     ClientRedirector,
-    is_own_client,
     keeps_retrying,
 )
 from zetcd.gateway.etcd.endpoints import Endpoints, endpoints
@@ -68,6 +67,7 @@ from zetcd.gateway.transport.grpc import (
     Writable,
     connection_of,
 )
+from zetcd.gateway.transport.grpc.head import is_own_client
 from zetcd.gateway.transport.http import (
     HTTP_TOKENS,
     HttpEvent,

@@ -12,6 +12,7 @@ from zetcd.commands.zetcdctl.main import run
 from zetcd.errors import NoLeader
 from zetcd.messages.client import FrameType
 from zetcd.messages.cluster import (
+    REBUILDING,
     AlarmMember,
     AlarmRequest,
     AlarmResponse,
@@ -19,6 +20,7 @@ from zetcd.messages.cluster import (
     Member,
     MemberListRequest,
     MemberListResponse,
+    StatusResponse,
 )
 
 
@@ -47,6 +49,35 @@ def test_a_member_with_an_alarm_is_not_healthy(capfd: pytest.CaptureFixture[str]
         assert run([*at, "-w", "json"]) == Exit.ERROR
         (shown,) = json.loads(capfd.readouterr().out)
     assert (shown["health"], shown["error"]) == (False, "Active Alarm(s): NOSPACE CORRUPT ")
+
+
+def status_with(*errors: tuple[str, ...]) -> object:
+    """Return a handler whose status responses have the given errors in turn, and then repeat the last."""
+    left = list(errors)
+
+    def answer(server: ScriptedServer, received: Received) -> None:
+        found = left.pop(0) if len(left) > 1 else left[0]
+        status = StatusResponse(server.header(), "0.11.0", 1, 1, 1, 1, 1, found)
+        server.send(received, FrameType.RES, status)
+
+    return answer
+
+
+def test_status_fails_at_a_member_that_keeps_rebuilding(capfd: pytest.CaptureFixture[str]) -> None:
+    with ScriptedServer(status_with((REBUILDING,))) as server:  # type: ignore[arg-type]
+        at = ["--endpoints", server.endpoint, "--command-timeout=1s"]
+        assert run([*at, "endpoint", "status"]) == Exit.ERROR
+    said = capfd.readouterr()
+    assert REBUILDING in said.err
+    assert server.endpoint not in said.out
+
+
+def test_status_waits_for_a_rebuild_but_not_for_a_leader(capfd: pytest.CaptureFixture[str]) -> None:
+    answer = status_with((NoLeader.text, REBUILDING), (NoLeader.text,))
+    with ScriptedServer(answer) as server:  # type: ignore[arg-type]
+        assert run(["--endpoints", server.endpoint, "endpoint", "status", "-w", "json"]) == 0
+    (shown,) = json.loads(capfd.readouterr().out)
+    assert shown["Status"]["errors"] == [NoLeader.text]
 
 
 def test_a_member_without_one_is(capfd: pytest.CaptureFixture[str]) -> None:

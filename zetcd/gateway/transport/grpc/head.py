@@ -59,6 +59,11 @@ class Head:
         return next((value for key, value in self.metadata if key == name), None)
 
 
+def is_own_client(head: Head) -> bool:
+    """Return whether a call comes from zetcd's Python client."""
+    return (head.get("user-agent") or "").startswith("zetcd")
+
+
 #: The placeholder method for plain HTTP requests. Body chunks are delivered as messages, and the metadata includes
 #: the pseudo-headers.
 REQUEST: Final = Method("", client_streams=True, server_streams=True)
