@@ -43,6 +43,7 @@ from zetcd.messages.node import (
     MemberTable,
     ProposeRefused,
     Shutdown,
+    SnapshotDrop,
     SnapshotRead,
     StoreReplaced,
 )
@@ -80,6 +81,7 @@ _Inbox = (
     | CheckpointMarked
     | SnapshotFetch
     | SnapshotRead
+    | SnapshotDrop
     | SnapshotFrame
     | StoreReplaced
     | AlarmRequest

@@ -6,6 +6,7 @@ from __future__ import annotations
 
 import time
 from collections.abc import Callable, Iterable, Iterator, Sequence
+from contextlib import suppress
 from typing import TYPE_CHECKING, Unpack, overload
 
 from zetcd.client.arguments import wrong_type
@@ -54,6 +55,7 @@ from zetcd.messages.cluster import (
     MemberUpdateResponse,
     MoveLeaderRequest,
     MoveLeaderResponse,
+    SnapshotReadRequest,
     SnapshotReadResponse,
     StatusRequest,
     StatusResponse,
@@ -274,19 +276,26 @@ class Calls(WatchCalls, UserCalls):
         """Stream a snapshot from the connected member to ``write`` in chunks, and return the snapshot's version.
 
         The snapshot uses etcd's file format. ``timeout`` applies to each chunk separately. Note that the first chunk
-        does not arrive until the member has created the entire file.
+        does not arrive until the member has copied its store.
 
         Raises:
             CorruptSnapshot: the snapshot was corrupted in transit.
         """
         reads = download_steps(write)
-        request = next(reads)
-        while True:
-            response = self.call(request, SnapshotReadResponse, timeout)
-            try:
+        request, snapshot_id = next(reads), 0
+        try:
+            while True:
+                response = self.call(request, SnapshotReadResponse, timeout)
+                snapshot_id = response.id
                 request = reads.send(response)
-            except StopIteration as end:
-                return str(end.value)
+        except StopIteration as end:
+            return str(end.value)
+        except BaseException as error:
+            if snapshot_id and not isinstance(error, GeneratorExit):
+                # An offset outside the file makes the member discard the snapshot.
+                with suppress(ZetcdError):
+                    self.call(SnapshotReadRequest(snapshot_id, -1), SnapshotReadResponse, 1.0)
+            raise
 
     def alarm_list(
         self, alarm: AlarmType = AlarmType.NONE, *, timeout: float | None = None

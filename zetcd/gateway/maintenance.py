@@ -103,6 +103,8 @@ class Maintenance:
         self._last_defragment_id = 0
         self._snapshot_reads: dict[int, Pending] = {}
         self._last_snapshot_read_id = 0
+        #: The open calls that have asked for a snapshot (see `Replies.call_number`).
+        self.snapshot_calls: set[int] = set()
 
     # --- status -----------------------------------------------------------------------------------
 
@@ -248,21 +250,24 @@ class Maintenance:
     ) -> SnapshotRead:
         """Request part of a snapshot from the snapshot actor.
 
-        The first read blocks until the whole file has been written.
+        The first read blocks until the member has copied the store.
         """
         request = cast(SnapshotReadRequest, pending.request)
         pending.deadline = float("inf")
         self._last_snapshot_read_id += 1
         self._snapshot_reads[self._last_snapshot_read_id] = pending
-        rest_seconds = _throttle_seconds(pending)
+        call = self._replies.call_number(pending)
+        self.snapshot_calls.add(call)
         return SnapshotRead(
             request_id=self._last_snapshot_read_id,
             snapshot_id=request.id,
             offset=request.offset,
-            throttle_seconds=rest_seconds,
+            throttle_seconds=_throttle_seconds(pending),
             needed_index=needed_index,
             unconfirmed_index=unconfirmed_index,
             timeout_seconds=_part_timeout_seconds(pending),
+            call=call,
+            client_request_id=pending.request_id,
         )
 
     def snapshot_part(self, part: SnapshotPart, term: Term) -> None:
@@ -274,6 +279,8 @@ class Maintenance:
             if part.is_disk_failure:
                 # etcdctl would retry UNAVAILABLE for minutes.
                 error.code = Code.RESOURCE_EXHAUSTED
+            # A snapshot that is lost in mid-download does not return.
+            if part.is_disk_failure or part.snapshot_id:
                 error.retry = RetryClass.NEVER
             self._replies.fail(pending, error)
         else:

@@ -186,6 +186,10 @@ class Replies(Protocol):
         """Return a number that identifies a request's connection, or 0 if it has none."""
         ...
 
+    def call_number(self, pending: Pending) -> int:
+        """Return a number that the requests of a multi-step call share, or all requests of a native session."""
+        ...
+
     def unsent_bytes(self) -> int:
         """Return the total size of the large responses that have been built but not yet sent."""
         ...

@@ -45,7 +45,7 @@ from zetcd.messages.base import Message
 from zetcd.messages.cluster import AlarmType, StatusRequest
 from zetcd.messages.fence import FenceRequest
 from zetcd.messages.kv import RangeRequest, ResponseHeader
-from zetcd.messages.node import LeaderInfo, MetricSample
+from zetcd.messages.node import LeaderInfo, MetricSample, SnapshotDrop
 from zetcd.messages.standby import Counterpart
 from zetcd.telemetry.metrics import sample
 
@@ -179,6 +179,14 @@ class RequestPipeline:
         else:
             self._queues.rounds.add(pending)
         self._timeouts.record(pending)
+
+    def drop_snapshots(self, call: int, request_id: int = 0) -> None:
+        """Delete the snapshots of a call that has ended, or only the one that its canceled request began."""
+        calls = self._queues.maintenance.snapshot_calls
+        if call in calls:
+            self._queues.to_apply.append(SnapshotDrop(call, request_id))
+            if not request_id:
+                calls.remove(call)
 
     def resume_read(self, pending: Pending) -> None:
         """See `ReadServer.resume`."""

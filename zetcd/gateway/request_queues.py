@@ -37,15 +37,17 @@ from zetcd.messages.node import (
     RaftStatusRequest,
     ReadIndex,
     Role,
+    SnapshotDrop,
     SnapshotRead,
     TransferLeader,
 )
 from zetcd.messages.top import TopQuery
 
 ToRaft = Propose | ReadIndex | LeaderRequest | TransferLeader | RaftStatusRequest | ChangeMember
+_ToSnapshot = SnapshotRead | SnapshotDrop
 #: Messages for the apply, snapshot and password actors, and for the supervisor.
 ToApply = (
-    ApplyWait | Defragment | SnapshotRead | PasswordCheck | PasswordHash | OverviewQuery | TopQuery
+    ApplyWait | Defragment | _ToSnapshot | PasswordCheck | PasswordHash | OverviewQuery | TopQuery
 )
 
 

@@ -113,6 +113,16 @@ class SnapshotRead(Message, frozen=True, tag=233):
     unconfirmed_index: Index = 0
     #: The client's timeout, or 0 if it sent none.
     timeout_seconds: float = 0.0
+    #: The number of the client's call, or of its native session, and the request's id in it.
+    call: int = 0
+    client_request_id: int = 0
+
+
+class SnapshotDrop(Message, frozen=True, tag=396):
+    """gateway → snapshot: deletes the snapshots of a call that has ended, or the one that a canceled request began."""
+
+    call: int
+    client_request_id: int = 0
 
 
 class SnapshotPart(Message, frozen=True, tag=234):

@@ -50,7 +50,7 @@ from zetcd.standby.source import CALL_SECONDS, SourceClient, SourceError
 MISSING_LEASE_TTL: Final = 1
 #: The maximum number of leases per log entry and per request to the source.
 _LEASES_MAX: Final = 2_000
-#: The snapshot timeout. It is long because a zetcd source builds the whole file before sending the first byte.
+#: The snapshot timeout. It is long because a zetcd source copies its store before sending the first byte.
 SNAPSHOT_SECONDS: Final = 600.0
 _USERS_SECONDS: Final = 30.0
 _USERS_DECODER: Final = decoder_of(ReplayedUsers)

@@ -1471,11 +1471,11 @@ struct zetcd_defragment_response {
 
 /**
  * Reads one part of a snapshot of the responding member's store. The first request uses id 0 to
- * create the snapshot, and the server responds once the snapshot is complete. Each subsequent
+ * create the snapshot, and the server responds once it has copied its store. Each subsequent
  * request specifies the snapshot id and the number of bytes read so far. All requests must be sent
  * to the same member. When concatenated, the parts form an etcd snapshot file, which is a bbolt
  * database followed by its 32-byte SHA-256 hash. The snapshot is discarded if it is not read for
- * 60 s.
+ * 60 s, if its session ends, or if a request has an offset outside the file.
  */
 struct zetcd_snapshot_read_request {
     /** The snapshot id, or 0 to create a new snapshot. */
@@ -1932,11 +1932,11 @@ ZETCD_CALL(downgrade, ZETCD_DOWNGRADE_REQUEST)
 ZETCD_CALL(defragment, ZETCD_DEFRAGMENT_REQUEST)
 /**
  * Reads one part of a snapshot of the responding member's store. The first request uses id 0 to
- * create the snapshot, and the server responds once the snapshot is complete. Each subsequent
+ * create the snapshot, and the server responds once it has copied its store. Each subsequent
  * request specifies the snapshot id and the number of bytes read so far. All requests must be sent
  * to the same member. When concatenated, the parts form an etcd snapshot file, which is a bbolt
  * database followed by its 32-byte SHA-256 hash. The snapshot is discarded if it is not read for
- * 60 s.
+ * 60 s, if its session ends, or if a request has an offset outside the file.
  */
 ZETCD_CALL(snapshot_read, ZETCD_SNAPSHOT_READ_REQUEST)
 /** Enables authentication. A root user with the root role must already exist. */

@@ -48,6 +48,7 @@ from zetcd.messages.node import (
     ReadIndex,
     ReadIndexResult,
     Role,
+    SnapshotDrop,
     SnapshotRead,
     TransferLeader,
     WatchForward,
@@ -119,6 +120,7 @@ class Stage:
         self.hash_queries: list[PasswordHash] = []
         self.defragments: list[Defragment] = []
         self.snapshot_reads: list[SnapshotRead] = []
+        self.snapshot_drops: list[SnapshotDrop] = []
         self.to_watch: list[WatchForward | WatchRegister | WatchSessionClosed] = []
         self.next_request_id = 0
         self.index = 0
@@ -142,13 +144,15 @@ class Stage:
             self.sent[routing_id].append(frame)
         self.to_raft.extend(ready.to_raft)
         self.to_apply.extend(each for each in ready.to_apply if isinstance(each, ApplyWait))
-        self.snapshot_reads.extend(
-            each for each in ready.to_apply if isinstance(each, SnapshotRead)
-        )
+        self.record_snapshots(ready.to_apply)
         self.defragments.extend(each for each in ready.to_apply if isinstance(each, Defragment))
         self.hash_queries.extend(each for each in ready.to_apply if isinstance(each, PasswordHash))
         self.to_watch.extend(ready.to_watch)
         return ready
+
+    def record_snapshots(self, sent: list[Message]) -> None:
+        self.snapshot_reads += [each for each in sent if isinstance(each, SnapshotRead)]
+        self.snapshot_drops += [each for each in sent if isinstance(each, SnapshotDrop)]
 
     def step_node(self, message: Message) -> None:
         # Encode and decode the message, as if it had passed through a mailbox.

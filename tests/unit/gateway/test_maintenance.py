@@ -5,15 +5,17 @@ from __future__ import annotations
 import pytest
 
 from tests.datadriven.health_text import described, view_of
-from tests.unit.gateway.stage import NODE, TERM, Stage
+from tests.unit.gateway.stage import ALICE, NODE, TERM, Stage
 from zetcd.errors import (
     BadLeaderTransferee,
     DefragmentFailed,
     NotLeader,
+    RetryClass,
     SnapshotUnavailable,
     TimeoutLeaderTransfer,
 )
 from zetcd.health.verdict import from_json
+from zetcd.messages.client import FrameType, pack_frame
 from zetcd.messages.cluster import (
     AlarmRequest,
     DefragmentRequest,
@@ -34,6 +36,7 @@ from zetcd.messages.node import (
     RaftStatus,
     RaftStatusRequest,
     Role,
+    SnapshotDrop,
     SnapshotPart,
     TransferLeader,
 )
@@ -154,7 +157,8 @@ def test_parts_of_a_snapshot_are_the_snapshot_actors_matter(stage: Stage) -> Non
     assert isinstance(answer, SnapshotReadResponse)
     assert (answer.id, answer.total_bytes, answer.blob) == (9, 1000, b"blob")
     assert answer.version == "3.6.0"
-    assert stage.error(second).detail == "not there any more"
+    error = stage.error(second)
+    assert (error.detail, error.retry) == ("not there any more", RetryClass.NEVER)
     assert stage.error(lost).number == SnapshotUnavailable.number
 
 
@@ -178,3 +182,17 @@ def test_a_member_without_a_vote_refuses_the_alarm_list_of_endpoint_health(stage
     request_id = stage.request(AlarmRequest())
     stage.turn()
     assert "cannot vote" in stage.answer(request_id).detail
+
+
+def test_snapshots_are_dropped_with_their_first_request_or_their_session(stage: Stage) -> None:
+    first, later = stage.request(SnapshotReadRequest()), stage.request(SnapshotReadRequest(7, 100))
+    stage.confirm()
+    stage.turn()
+    (call,) = {each.call for each in stage.snapshot_reads}
+    # A client that knows the snapshot's id may ask for the canceled part again.
+    for request_id in (later, first):
+        stage.frame(ALICE, pack_frame(FrameType.CANCEL, request_id))
+    stage.gateway.connection_closed(ALICE)
+    stage.turn()
+    assert stage.snapshot_drops == [SnapshotDrop(call, first), SnapshotDrop(call)]
+    assert first in {each.client_request_id for each in stage.snapshot_reads}

@@ -82,6 +82,7 @@ from zetcd.messages.node import (
     RaftStatus,
     ReadIndexResult,
     Shutdown,
+    SnapshotDrop,
     SnapshotPart,
     SnapshotRead,
     StoreReplaced,
@@ -237,7 +238,7 @@ def gateway_options(
 
 def recipient_of(query: ToApply) -> Address:
     """Return the address of the actor that handles a request from the gateway core."""
-    if type(query) is SnapshotRead:
+    if type(query) in (SnapshotRead, SnapshotDrop):
         return SNAPSHOT
     if type(query) in (OverviewQuery, TopQuery):
         return SUPERVISOR

@@ -1,16 +1,15 @@
-"""Creates snapshots requested by clients, and keeps each file available while it is being downloaded.
+"""Creates snapshots requested by clients, and keeps a compressed copy of each while it is being downloaded.
 
-    SnapshotRead ──► export as etcd's buckets, one slice per turn ──► digest ──► SnapshotPart ...
+    SnapshotRead ──► export as etcd's buckets, one slice per turn ──► expand and hash a part ──► SnapshotPart ...
 
 This module is part of the snapshot actor. Like the checkpointer, it reads the store with `zetcd.core.mvcc.history`,
-which verifies the data and needs no intermediate copy. Snapshot files are created one at a time. A finished file is
-kept until the client has downloaded all of it or has been idle for too long. The files stay in memory as far as their
-budget allows, so that they do not compete with the log for the disk.
+which verifies the data. Copies are created one at a time, and a finished copy does not need the store. It is kept until
+the client has downloaded all of it, has ended its call or has been idle for too long. The copies stay in memory as far
+as their budget allows, so that they do not compete with the log for the disk.
 """
 
 from __future__ import annotations
 
-import errno
 import hashlib
 from collections.abc import Callable, Generator, Iterator
 from dataclasses import dataclass, field
@@ -24,22 +23,25 @@ from zetcd.actors.snapshot.snapshot_memory import SnapshotMemory
 from zetcd.common.scalars import Index
 from zetcd.core.checkpoint.checkpoint_format import PARTIAL_SUFFIX
 from zetcd.core.etcd_snapshot import Export
+from zetcd.core.etcd_snapshot.buckets import DIGEST_BYTES
+from zetcd.core.etcd_snapshot.compressed_copy import CompressedCopy
 from zetcd.core.mvcc.history import HistoryReader
 from zetcd.core.mvcc.state import load_consistent_index, load_state
 from zetcd.errors import Compacted
-from zetcd.messages.node import SnapshotPart, SnapshotRead
+from zetcd.messages.node import SnapshotDrop, SnapshotPart, SnapshotRead
 from zetcd.runtime.clock import Clock
 from zetcd.runtime.files.checkpoint_tables import CheckpointSource
-from zetcd.runtime.files.checkpoints import SLICE_BYTES, CheckpointFiles
+from zetcd.runtime.files.checkpoints import CheckpointFiles
 from zetcd.runtime.files.secret_file import SecretFile
 from zetcd.runtime.files.spill_file import SpillFile
+from zetcd.runtime.lmdb.failures import damage
 from zetcd.runtime.lmdb.placement import Placement
 from zetcd.runtime.mailbox import Address
 from zetcd.telemetry.progress import ProgressLog
 
 #: The size of each part of a snapshot download. This is also how much data a gateway buffers for a slow client.
 PART_BYTES: Final = 256 * 1024
-#: The maximum number of snapshot files that can exist at once. Each file is as large as the data in the store.
+#: The maximum number of snapshot files that can exist at once. Each copy can be as large as the store.
 BACKUPS_MAX: Final = 4
 #: A snapshot file is deleted if the client does not read from it for this long.
 IDLE_SECONDS_MAX: Final = 60.0
@@ -55,8 +57,7 @@ _LATE_SECONDS: Final = 0.001
 #: is left for the download.
 _START_SHARE: Final = 0.1
 _WRITE_SHARE: Final = 0.5
-#: The size of a snapshot is unknown until it has been written, so the check for space uses the size of the store.
-_SIZE_NOTE: Final = "a snapshot is not compressed, so it can need many times the size of the store"
+_GONE: Final = "the requested snapshot is no longer available"
 
 
 @dataclass(slots=True)
@@ -65,14 +66,13 @@ class _Backup:
 
     id: int
     reader: Address
-    #: The snapshot is not started until the store has applied this index.
-    needed_index: Index
+    #: The request that asked for the snapshot.
+    first: SnapshotRead
     used_at: float
     #: The throttling deadline. If this snapshot is still unfinished at that time, all snapshots run unthrottled until
     #: it completes.
     pause_until: float
     requested_at: float
-    timeout_seconds: float
     #: Whether the file has stopped waiting for the disk, because a client would otherwise time out.
     is_urgent: bool = False
     #: The generator that builds the file, or None while the request is waiting for the store. While waiting,
@@ -80,10 +80,14 @@ class _Backup:
     steps: Generator[None, None, None] | None = None
     stored: SpillFile | None = None
     #: The content of ``stored``, which is encrypted if the store is.
-    file: SpillFile | SecretFile | None = None
+    file: CompressedCopy | None = None
     #: The size of the file including its digest, or 0 until the file is complete.
     total_bytes: int = 0
-    #: Requests that are waiting for the file to be finished.
+    #: The digest of the first ``hashed_bytes``, and the last part of those.
+    digest: hashlib._Hash = field(default_factory=hashlib.sha256)
+    hashed_bytes: int = 0
+    hashed_part: bytes = b""
+    #: Requests that are waiting for the file to be finished, or to be hashed up to the end of their part.
     waiting: list[SnapshotRead] = field(default_factory=list)
     #: The history reader. Set only while the store is being read.
     history: HistoryReader | None = None
@@ -98,7 +102,26 @@ class _Backup:
         """Return whether the file is behind the schedule that the client's timeout sets, until that timeout expires."""
         done, total = self.history.progress if self.history else (int(self.file is not None), 1)
         share = _START_SHARE + _WRITE_SHARE * done / max(1, total)
-        return share < (now - self.requested_at) / self.timeout_seconds < 1
+        return share < (now - self.requested_at) / (self.first.timeout_seconds or float("inf")) < 1
+
+    def is_hashed(self, end: int) -> bool:
+        return self.hashed_bytes >= min(end, self.total_bytes - DIGEST_BYTES)
+
+    def hash_part(self) -> None:
+        self.hashed_part = self._expand(self.hashed_bytes)
+        self.digest.update(self.hashed_part)
+        self.hashed_bytes += len(self.hashed_part)
+
+    def part_at(self, offset: int) -> bytes:
+        """Return a part of the file, which must be hashed up to the end of that part."""
+        is_latest = offset == self.hashed_bytes - len(self.hashed_part)
+        blob = self.hashed_part if is_latest else self._expand(offset)
+        in_digest = max(0, offset + DIGEST_BYTES - self.total_bytes)
+        return blob + self.digest.digest()[in_digest:][: PART_BYTES - len(blob)]
+
+    def _expand(self, offset: int) -> bytes:
+        assert self.file is not None, "a finished snapshot must have a copy"
+        return self.file.pread(min(PART_BYTES, self.total_bytes - DIGEST_BYTES - offset), offset)
 
 
 def _index_of(source: CheckpointSource) -> Index:
@@ -161,21 +184,21 @@ class Backups:
     # --- requests -----------------------------------------------------------------------------------
 
     def read(self, sender: Address, request: SnapshotRead, now: float) -> None:
-        """Respond with the requested part of a snapshot. The first response is delayed until the file is complete."""
+        """Queue a request for a part of a snapshot. The first response is delayed until the copy is complete."""
         if not request.snapshot_id:
             self._begin(sender, request, now)
             return
         backup = self._backups.get(request.snapshot_id)
         # An id is issued with the first part, so nobody can know that of an unfinished file.
         if backup is None or backup.reader != sender or not backup.total_bytes:
-            self._refuse(sender, request, "the requested snapshot is no longer available")
+            self._refuse(sender, request, _GONE)
             return
         backup.used_at = now
+        backup.waiting.append(request)
         if backup.failure:
-            self._refuse(sender, request, backup.failure)
-            self._remove(backup)
-        else:
-            self._respond(backup, request)
+            self._remove(backup, backup.failure)
+        elif not 0 <= request.offset < backup.total_bytes:
+            self._remove(backup, f"offset {request.offset} is beyond the end of the snapshot")
 
     def _begin(self, sender: Address, request: SnapshotRead, now: float) -> None:
         if len(self._backups) >= BACKUPS_MAX:
@@ -191,11 +214,10 @@ class Backups:
         self._backups[self._last_id] = _Backup(
             self._last_id,
             sender,
-            request.needed_index,
+            request,
             used_at=now,
             pause_until=now + request.throttle_seconds,
             requested_at=now,
-            timeout_seconds=request.timeout_seconds or float("inf"),
             waiting=[request],
         )
 
@@ -203,6 +225,13 @@ class Backups:
         """Delete the snapshots that a gateway was reading when it exited."""
         for backup in [each for each in self._backups.values() if each.reader == reader]:
             self._remove(backup)
+
+    def drop(self, sender: Address, ended: SnapshotDrop, _now: float) -> None:
+        """Delete the snapshots of a call that has ended."""
+        for backup in [each for each in self._backups.values() if each.reader == sender]:
+            first = backup.first
+            if first.call == ended.call and ended.client_request_id in (0, first.client_request_id):
+                self._remove(backup, _GONE)
 
     def store_closed(self, now: float) -> None:
         """Reset any unfinished snapshots, so that they start over once the store is reopened."""
@@ -214,16 +243,19 @@ class Backups:
     # --- event loop ---------------------------------------------------------------------------------
 
     def advance(self, source: CheckpointSource | None, now: float) -> None:
-        """Write the next slice of the oldest unfinished snapshot file."""
+        """Send the requested parts, and write the next slice of the oldest unfinished copy."""
         for backup in [each for each in self._backups.values() if each.total_bytes]:
             if now >= backup.used_at + IDLE_SECONDS_MAX:
-                self._remove(backup)
+                self._remove(backup, _GONE)
+            elif backup.waiting:
+                self._serve(backup)
         self._give_back_memory(now)
         making = next((each for each in self._backups.values() if not each.total_bytes), None)
         if making is None or now < self._next_slice:
             return
         # The store may have been replaced after the gateway checked that this member can serve requests.
-        if making.steps is None and source is not None and _index_of(source) >= making.needed_index:
+        needed_index = making.first.needed_index
+        if making.steps is None and source is not None and _index_of(source) >= needed_index:
             making.steps = self._write_file(making, source)
         if making.steps is not None:
             self._step(making, making.steps, now)
@@ -259,9 +291,6 @@ class Backups:
                 making.stored.writes.advance(self._clock.now(), is_urgent=making.is_urgent)
         except StopIteration:
             making.used_at = now
-            waiting, making.waiting = making.waiting, []
-            for request in waiting:
-                self._respond(making, request)
         except OSError as error:
             self._abort(making, error)
         else:
@@ -280,29 +309,23 @@ class Backups:
 
     def wake_at(self) -> float:
         times = [
-            each.used_at + IDLE_SECONDS_MAX if each.total_bytes else self._next_slice
+            each.used_at + (0 if each.waiting else IDLE_SECONDS_MAX)
+            if each.total_bytes
+            else self._next_slice
             for each in self._backups.values()
         ]
         return min([*times, self._memory.next_measure if self._memory_bytes() else float("inf")])
 
     def _write_file(self, backup: _Backup, source: CheckpointSource) -> Generator[None, None, None]:
-        """Write the buckets to the snapshot file, then append the digest."""
+        """Make the compressed copy, and release the store's history."""
         size = 0
         while not size:
             try:
                 size = yield from self._export(backup, source)
             except Compacted:
                 self._remove_file(backup)
-        file = backup.file
         backup.history = None
-        assert file is not None, "the export must have created the snapshot file"
-        digest = hashlib.sha256()
-        for offset in range(0, size, SLICE_BYTES):
-            digest.update(file.pread(min(SLICE_BYTES, size - offset), offset))
-            self._progress.record("hashing a snapshot", offset, size)
-            yield
-        file.pwrite(digest.digest(), size)
-        backup.total_bytes = size + digest.digest_size
+        backup.total_bytes = size + DIGEST_BYTES
         self._created_count += 1
         self._log.info(
             "created a snapshot for a client",
@@ -322,10 +345,12 @@ class Backups:
         if store_bytes > stored.memory_bytes_max:
             self._files.require_space(store_bytes - stored.memory_bytes_max)
         # If encryption keys are configured, the file is encrypted, although the client receives it unencrypted.
-        file = backup.file = stored if source.keys is None else SecretFile(stored)
+        file = stored if source.keys is None else SecretFile(stored)
+        copy = backup.file = CompressedCopy(file.pwrite, file.pread, damage)
         with source.read() as transaction:
-            history = backup.history = HistoryReader(load_state(transaction), is_written=True)
-            export = Export(transaction, file.pwrite, history.state, _slices(history, source))
+            state = load_state(transaction)
+            history = backup.history = HistoryReader(state, is_written=True, decompresses=False)
+            export = Export(transaction, copy.pwrite, state, _slices(history, source), copy.gaps)
         while (size := export.step()) is None:
             self._progress.record("writing a snapshot", *history.progress)
             yield
@@ -338,27 +363,25 @@ class Backups:
 
     # --- responses ----------------------------------------------------------------------------------
 
-    def _respond(self, backup: _Backup, request: SnapshotRead) -> None:
-        assert backup.file is not None, "a finished snapshot must have an open file"
-        size = min(PART_BYTES, backup.total_bytes - request.offset)
-        if size <= 0 or request.offset < 0:
-            self._refuse(
-                backup.reader, request, f"offset {request.offset} is beyond the end of the snapshot"
-            )
-            return
+    def _serve(self, backup: _Backup) -> None:
+        """Take one step toward answering the oldest request. Then prepare the next part while the client is busy."""
+        offset = backup.waiting[0].offset
+        end = offset + PART_BYTES
         try:
-            blob = backup.file.pread(size, request.offset)
+            if not backup.is_hashed(end):
+                backup.hash_part()
+            if not backup.is_hashed(end):
+                return
+            blob = backup.part_at(offset)
+            request_id = backup.waiting.pop(0).request_id
+            self._send(backup.reader, SnapshotPart(request_id, backup.id, backup.total_bytes, blob))
+            self._progress.record("sending a snapshot", offset, backup.total_bytes)
+            if end >= backup.total_bytes:
+                self._remove(backup, _GONE)
+            elif not backup.is_hashed(end + PART_BYTES):
+                backup.hash_part()
         except OSError as error:
-            backup.waiting.append(request)
             self._abort(backup, error)
-            return
-        self._send(
-            backup.reader,
-            SnapshotPart(request.request_id, backup.id, backup.total_bytes, blob),
-        )
-        self._progress.record("sending a snapshot", request.offset, backup.total_bytes)
-        if request.offset + size == backup.total_bytes:
-            self._remove(backup)
 
     def _refuse(self, to: Address, request: SnapshotRead, reason: str | OSError) -> None:
         part = SnapshotPart(
@@ -370,19 +393,17 @@ class Backups:
         self._send(to, part)
 
     def _abort(self, backup: _Backup, reason: str | OSError) -> None:
-        if isinstance(reason, OSError) and reason.errno == errno.ENOSPC:
-            reason.strerror = f"{reason.strerror}; {_SIZE_NOTE}"
         self.failed_count += 1
         self._log.error("failed to create a snapshot for a client", error=str(reason))
-        for request in backup.waiting:
-            self._refuse(backup.reader, request, reason)
         if backup.waiting:
-            self._remove(backup)
+            self._remove(backup, reason)
         else:
             backup.failure = reason
             self._reset(backup)
 
-    def _remove(self, backup: _Backup) -> None:
+    def _remove(self, backup: _Backup, reason: str | OSError = "") -> None:
+        for request in backup.waiting if reason else ():
+            self._refuse(backup.reader, request, reason)
         del self._backups[backup.id]
         self._reset(backup)
 

@@ -28,6 +28,7 @@ from zetcd.messages.node import (
     HashReply,
     LeaderInfo,
     MemberTable,
+    SnapshotDrop,
     SnapshotRead,
     StoreReplaced,
 )
@@ -129,7 +130,9 @@ def client_snapshot_part(snapshots: Backups, store: StoreView, clock: Clock) -> 
     """Return the actor part that creates snapshots for clients."""
     store.before_close.append(lambda: snapshots.store_closed(clock.now()))
     return Part(
-        handlers(on_timed_from(SnapshotRead, snapshots.read)),
+        handlers(
+            on_timed_from(SnapshotRead, snapshots.read), on_timed_from(SnapshotDrop, snapshots.drop)
+        ),
         neighbour_started=snapshots.forget,
         advance=lambda now: snapshots.advance(store.source, now),
         wake_at=snapshots.wake_at,

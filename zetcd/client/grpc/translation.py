@@ -356,6 +356,7 @@ class GrpcAdapter:
     def _forget(self, frame_id: int) -> None:
         stream_id = self._of_frames.pop(frame_id, 0)
         self._calls.pop(stream_id, None)
+        self._snapshots.pop(stream_id, None)
         self._connection.cancel(stream_id)
 
     # --- input from the server ------------------------------------------------------------------------
@@ -535,6 +536,9 @@ class GrpcAdapter:
             metadata = {**self._metadata, **part_timeout(header.deadline_ms)}
             stream_id = self._connection.call(SNAPSHOT, b"", metadata)
             self._calls[stream_id] = self._snapshots[stream_id] = _Snapshot()
+        if request.offset < 0 and stream_id in self._snapshots:
+            self._of_frames[request_id] = stream_id
+            self._forget(request_id)
         snapshot = self._snapshots.get(stream_id)
         if snapshot is None:
             error = SnapshotUnavailable

@@ -78,7 +78,7 @@ def _download(cli: Cli, file: BinaryIO) -> str:
 
     show_progress("Waiting for the member to write the snapshot")
     try:
-        # Use the long timeout, because the member builds the entire snapshot before it starts sending data.
+        # Use the long timeout, because the member copies its store before it starts sending data.
         return cli.client.save_snapshot(write, timeout=cli.timeout_of_long_call())
     finally:
         show_progress("")

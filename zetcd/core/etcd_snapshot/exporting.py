@@ -12,17 +12,20 @@ from zetcd.core.apply.alarms import load_alarms
 from zetcd.core.apply.tables import load_conf_state, load_leases, load_members
 from zetcd.core.etcd_snapshot import buckets
 from zetcd.core.etcd_snapshot.bolt import BoltWriter
+from zetcd.core.etcd_snapshot.bolt.writer import Gap
 from zetcd.core.etcd_snapshot.buckets import encode_revision
 from zetcd.core.etcd_snapshot.protobuf import (
     StoredAlarm,
     StoredKeyValue,
     StoredLease,
     encode_alarm,
+    encode_around_value,
     encode_key_value,
     encode_lease,
 )
 from zetcd.core.etcd_snapshot.users import limits_bucket, role_pairs, state_pairs, user_pairs
 from zetcd.core.mvcc.backend import ReadTransaction, Table
+from zetcd.core.mvcc.compression import head_of, is_compressed, plain_size
 from zetcd.core.mvcc.record import HEADER_BYTES, unpack_header
 from zetcd.core.mvcc.revision import TOMBSTONE, unpack_key
 from zetcd.core.mvcc.state import StoreState, load_state
@@ -44,14 +47,15 @@ class Export:
         pwrite: Callable[[bytes, int], object],
         state: StoreState | None = None,
         slices: Iterator[Pairs] | None = None,
+        gaps: list[Gap] | None = None,
     ) -> None:
         """Prepare to export from ``transaction``, which must remain open until the export is complete.
 
         The transaction may be closed immediately if ``slices`` supplies the records and ``state`` is the store state
-        that corresponds to those records.
+        that corresponds to those records. Records that are still compressed become ``gaps`` (see `BoltWriter`).
         """
         self._transaction = transaction
-        self._writer = BoltWriter(pwrite)
+        self._writer = BoltWriter(pwrite, gaps)
         state = state or load_state(transaction)
         if slices is None:
             slices = _sliced(transaction.table(Table.REV).scan(b"", None))
@@ -68,7 +72,7 @@ class Export:
             *limits_bucket(transaction),
         )
         found = {name: _sliced(iter(list(pairs))) for name, pairs in small}
-        self._steps = self._run({**found, buckets.KEY: map(_records, slices)})
+        self._steps = self._run({**found, buckets.KEY: slices})
 
     def step(self) -> int | None:
         """Write the next batch of records. Return the file size once the export is complete."""
@@ -79,7 +83,10 @@ class Export:
             self._writer.begin_bucket(name)
             for pairs in found[name]:
                 for key, value in pairs:
-                    self._writer.add(key, value)
+                    if name == buckets.KEY:
+                        _add_record(self._writer, key, value)
+                    else:
+                        self._writer.add(key, value)
                 yield None
             self._writer.end_bucket()
         yield self._writer.finish()
@@ -106,20 +113,21 @@ def _sliced(pairs: Iterator[tuple[bytes, bytes]]) -> Iterator[Pairs]:
         yield found
 
 
-def _records(records: Pairs) -> Iterator[tuple[bytes, bytes]]:
-    for packed, record in records:
-        main, sub = unpack_key(packed)
-        create_revision, version, lease, flags, key_length = unpack_header(record)
-        end = HEADER_BYTES + key_length
-        key = record[HEADER_BYTES:end]
-        if flags & TOMBSTONE:
-            yield (
-                encode_revision(main, sub, is_tombstone=True),
-                encode_key_value(StoredKeyValue(key)),
-            )
-        else:
-            kv = StoredKeyValue(key, create_revision, main, version, record[end:], lease)
-            yield encode_revision(main, sub), encode_key_value(kv)
+def _add_record(writer: BoltWriter, packed: bytes, record: bytes) -> None:
+    main, sub = unpack_key(packed)
+    head = head_of(record)
+    create_revision, version, lease, flags, key_length = unpack_header(head)
+    end = HEADER_BYTES + key_length
+    kv = StoredKeyValue(head[HEADER_BYTES:end], create_revision, main, version, head[end:], lease)
+    if flags & TOMBSTONE:
+        revision = encode_revision(main, sub, is_tombstone=True)
+        writer.add(revision, encode_key_value(StoredKeyValue(kv.key)))
+    elif is_compressed(record):
+        size = plain_size(record) - end
+        before, after = encode_around_value(kv, size)
+        writer.add(encode_revision(main, sub), before + after, Gap(len(before), size, record))
+    else:
+        writer.add(encode_revision(main, sub), encode_key_value(kv))
 
 
 def _meta(transaction: ReadTransaction, state: StoreState) -> Iterator[tuple[bytes, bytes]]:

@@ -8,11 +8,12 @@ from __future__ import annotations
 
 from typing import Final, NamedTuple
 
-from zetcd.common.varint import bytes_field, number_field, read_fields, signed
+from zetcd.common.varint import bytes_field, number_field, read_fields, signed, varint
 from zetcd.errors import CorruptSnapshot
 
 #: Field number of a zetcd-specific lease field. It is far higher than any number that etcd is likely to use.
 _INHERITED_FIELD: Final = 100
+_VALUE_TAG: Final = bytes_field(5, b"")[:1]
 
 
 class StoredKeyValue(NamedTuple):
@@ -56,6 +57,13 @@ def encode_key_value(kv: StoredKeyValue) -> bytes:
             number_field(6, kv.lease),
         )
     )
+
+
+def encode_around_value(kv: StoredKeyValue, value_bytes: int) -> tuple[bytes, bytes]:
+    """Return the parts of an encoded KeyValue that precede and follow a value of the given size."""
+    head = StoredKeyValue(kv.key, kv.create_revision, kv.mod_revision, kv.version)
+    length = _VALUE_TAG + varint(value_bytes)
+    return encode_key_value(head) + length, number_field(6, kv.lease)
 
 
 def decode_key_value(content: bytes) -> StoredKeyValue:

@@ -184,7 +184,14 @@ class EtcdGateway(ProtocolGateway):
         self._keep_alives = KeepAlives(
             transport, outbox, self._replies, self._responses, self._submit
         )
-        self._recipes = Recipes(transport, outbox, self._replies, self.watches, self._submit_step)
+        self._recipes = Recipes(
+            transport,
+            outbox,
+            self._replies,
+            self.watches,
+            self._submit_step,
+            on_end=self.service.drop_snapshots,
+        )
         self._ranges = RangeResponder(
             transport, outbox, self._responses, self._submit, traffic, free_bytes=options.free_bytes
         )

@@ -178,7 +178,11 @@ class Recipes:
         replies: EtcdReplies,
         watches: Watches,
         submit: Submit,
+        *,
+        on_end: Callable[[int], None],
     ) -> None:
+        """``on_end`` receives the token of each call that ends, however it ends."""
+        self._on_end = on_end
         self._transport = transport
         self._outbox = outbox
         self._replies = replies
@@ -284,6 +288,7 @@ class Recipes:
 
     def _finish(self, run: _Run, message: bytes | None) -> None:
         del self._runs[run.token]
+        self._on_end(run.token)
         self._stop_watching(run)
         run.context.undo = None
         if message is not None and not self._outbox.is_full(run.token):
@@ -294,6 +299,7 @@ class Recipes:
     def _stop(self, run: _Run) -> None:
         """Cancel the step that the recipe is waiting on, and undo the recipe's changes."""
         run.steps.close()
+        self._on_end(run.token)
         if run.request_id:
             self._by_request.pop(run.request_id, None)
             pending = self._replies.find(run.request_id)

@@ -155,6 +155,9 @@ class EtcdReplies:
         """Return a number that identifies a request's connection, or 0 if it has none."""
         return self._connection_of(self._call_of(pending.request_id))
 
+    def call_number(self, pending: Pending) -> int:
+        return self._call_of(pending.request_id)
+
     def unsent_bytes(self) -> int:
         """Return the total size of the large responses that have been built but not yet sent."""
         return self._outbox.response_bytes

@@ -61,6 +61,7 @@ from zetcd.messages.client import (
     pack_frame,
     unpack_header,
 )
+from zetcd.messages.cluster import SnapshotReadRequest
 from zetcd.messages.codec import TAGS, decoder_of, encode
 from zetcd.messages.kv import RangeRequest
 from zetcd.messages.node import MetricSample, WatchDelivery
@@ -359,6 +360,8 @@ class NativeGateway(ProtocolGateway):
         pending = session.pending.get(request_id)
         if pending is not None:
             self._replies.close(pending)
+            if type(pending.request) is SnapshotReadRequest and not pending.request.id:
+                self.service.drop_snapshots(session.session_id, request_id)
 
     def _on_stream(self, session: Session, header: FrameHeader, frame: bytes) -> None:
         """Handle a frame on a watch stream. If the frame is rejected, the stream is closed."""
@@ -407,6 +410,7 @@ class NativeGateway(ProtocolGateway):
         for pending in list(session.pending.values()):
             self._replies.close(pending)
         self._session_ids.discard(session.session_id)
+        self.service.drop_snapshots(session.session_id)
         self._watch.session_closed(session)
         self._blocked.pop(routing_id, None)
         self._draining_sessions.pop(routing_id, None)

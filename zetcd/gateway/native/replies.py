@@ -213,6 +213,9 @@ class NativeReplies:
         """Return the id of the request's session."""
         return cast(Session, pending.owner).session_id
 
+    def call_number(self, pending: Pending) -> int:
+        return self.connection_of(pending)
+
     def unsent_bytes(self) -> int:
         """Return the number of bytes still to be copied into large frames."""
         return self._large.left_bytes

@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import hashlib
+import os
 from collections.abc import Iterator
 from pathlib import Path
 
@@ -22,7 +23,7 @@ from zetcd.common.keys.encryption import EncryptionKeys
 from zetcd.core.apply.tables import Identity, initialise
 from zetcd.core.etcd_snapshot import status_of
 from zetcd.core.mvcc.backend import Table
-from zetcd.messages.node import ActorRole, SnapshotPart, SnapshotRead
+from zetcd.messages.node import ActorRole, SnapshotDrop, SnapshotPart, SnapshotRead
 from zetcd.runtime.files.checkpoints import CheckpointFiles
 from zetcd.runtime.files.durable import OSFileSystem
 from zetcd.runtime.lmdb.backend import LmdbBackend
@@ -184,6 +185,9 @@ def test_a_snapshot_is_its_readers_and_ends_with_it(stage: Stage) -> None:
     assert stage.parts[-1][1].failure
     stage.read(part.snapshot_id, part.total_bytes)
     assert "beyond the end" in stage.parts[-1][1].failure
+    assert stage.names() == []
+    stage.read(0, 0)
+    stage.settle()
     stage.read(0, 0, OTHER)
     stage.settle()
     stage.backups.forget(GATEWAY)
@@ -223,17 +227,16 @@ def test_what_is_being_made_begins_again_with_the_next_store(stage: Stage) -> No
 def test_an_encrypted_member_sends_clear_text_and_has_none_on_its_disk(tmp_path: Path) -> None:
     keys = EncryptionKeys([b"k" * 32])
     keys.use(keys.ids[0])
-    contents = []
+    contents, secret = [], os.urandom(16)
     for name, given in (("clear", None), ("encrypted", keys)):
         (tmp_path / name).mkdir()
         stage = Stage(tmp_path / name, given)
         for number in range(400):
-            stage.store.put(b"k%d" % number, b"secret" * 500)
+            stage.store.put(b"k%d" % number, secret * 200)
         stage.read(0, 0)
         part = stage.settle()
         on_disk = b"".join(each.read_bytes() for each in stage.directory.iterdir())
-        assert part.total_bytes == len(on_disk) > len(part.blob)
-        assert (b"secret" in on_disk) == (given is None)
+        assert (secret in on_disk) == (given is None)
         content = part.blob
         while len(content) < part.total_bytes:
             stage.read(part.snapshot_id, len(content))
@@ -250,7 +253,7 @@ def test_each_phase_shows_its_progress(stage: Stage) -> None:
     while not stage.parts:
         stage.backups.advance(stage.source, stage.now)
         seen.append(dict(stage.backups.facts())["progress"])
-    assert {each.split()[0] for each in seen} == {"writing", "hashing", "sending"}
+    assert {each.split()[0] for each in seen} == {"writing", "sending"}
     assert "writing a snapshot: 100%" in seen
 
 
@@ -267,6 +270,82 @@ def download(stage: Stage, part: SnapshotPart) -> bytes:
         content += stage.settle().blob
     assert hashlib.sha256(content[:-32]).digest() == content[-32:]
     return content
+
+
+def failure_of(stage: Stage, part: SnapshotPart) -> str:
+    """Continue a download, which must fail before its end."""
+    offset, total_bytes = len(part.blob), part.total_bytes
+    while not part.failure:
+        assert offset < total_bytes
+        stage.read(part.snapshot_id, offset)
+        part = stage.settle()
+        offset += len(part.blob)
+    return part.failure
+
+
+def test_the_copy_is_compressed_and_outlives_the_history_and_the_store(stage: Stage) -> None:
+    values = [os.urandom(500).hex().encode() * 5 for _ in range(300)]
+    for value in values:
+        stage.store.put(b"pod", value)
+    stage.read(0, 0)
+    slow = stage.settle()
+    assert 3 * sum(each.stat().st_size for each in stage.directory.iterdir()) < slow.total_bytes
+    assert (stage.backups.history, stage.backend.open_reads()) == (None, 0)
+    stage.store.compact(701)
+    stage.read(0, 0)
+    assert values[0] not in download(stage, stage.settle())
+    stage.backups.store_closed(stage.now)
+    stage.source = None
+    content = download(stage, slow)
+    assert all(value in content for value in values)
+
+
+def test_a_damaged_copy_fails_in_the_middle_and_is_removed(stage: Stage) -> None:
+    stage.read(0, 0)
+    part = stage.settle()
+    (path,) = stage.directory.iterdir()
+    with path.open("r+b") as file:
+        file.seek(path.stat().st_size * 3 // 4)
+        file.write(b"damage")
+    assert "damaged" in failure_of(stage, part)
+    assert (stage.names(), stage.backups.failed_count) == ([], 1)
+
+
+def test_parts_can_be_repeated_and_skipped_and_each_step_stays_short(stage: Stage) -> None:
+    stage.read(0, 0)
+    content = download(stage, stage.settle())
+    for last in (len(content) - 5, len(content) - backups.PART_BYTES):
+        stage.read(0, 0)
+        snapshot_id = stage.settle().snapshot_id
+        stage.read(snapshot_id, 900_000)
+        stage.backups.advance(stage.source, stage.now)
+        assert stage.parts[-1][1].blob == content[: backups.PART_BYTES]
+        stage.settle()
+        for offset in (0, 0, 7, len(content) - backups.PART_BYTES - 5, last):
+            stage.read(snapshot_id, offset)
+            assert stage.settle().blob == content[offset : offset + backups.PART_BYTES]
+        assert stage.names() == []
+
+
+@pytest.mark.parametrize("steps", [0, 8, 1_000])
+def test_the_end_of_a_call_removes_its_snapshot_and_no_other(stage: Stage, steps: int) -> None:
+    for sender, call, request_id in (
+        (GATEWAY, 5, 1),
+        (GATEWAY, 5, 2),
+        (GATEWAY, 6, 1),
+        (OTHER, 5, 1),
+    ):
+        request = SnapshotRead(call, 0, 0, call=call, client_request_id=request_id)
+        stage.backups.read(sender, request, stage.now)
+    for _ in range(steps):
+        stage.backups.advance(stage.source, stage.now)
+    stage.backups.drop(GATEWAY, SnapshotDrop(5, 1), stage.now)
+    assert dict(stage.backups.facts())["backups_open"] == "3"
+    stage.backups.drop(GATEWAY, SnapshotDrop(5), stage.now)
+    assert stage.backups.history is None
+    stage.settle()
+    assert stage.names() == ["backup-1003-snapshot.partial", "backup-1004-snapshot.partial"]
+    assert len(stage.parts) == 4
 
 
 def test_snapshots_stay_in_memory_until_it_runs_short(tmp_path: Path, member: Member) -> None:
@@ -296,16 +375,16 @@ def test_a_snapshot_is_discarded_without_the_loop_before_memory_runs_out(
 ):
     stage = Stage(tmp_path, placement=member.placement)
     stage.store.put(b"k", bytes(2 * backups.PART_BYTES))
+    stage.store.put(b"l", bytes(2 * backups.PART_BYTES))
     stage.read(0, 0)
     part = stage.settle()
     memory = stage.backups._backups[part.snapshot_id].stored._memory._file
-    assert memory.size() == part.total_bytes
+    assert memory.size()
     member.set_free(50)
     wait_until(lambda: not memory.size(), "the memory is free")
     if loop_notices_first:
         stage.backups.advance(stage.source, stage.now)
-    stage.read(part.snapshot_id, len(part.blob))
-    assert "memory ran out" in stage.settle().failure
+    assert "memory ran out" in failure_of(stage, part)
     assert stage.backups.failed_count == 1
     assert dict(stage.backups.facts())["backups_open"] == "0"
     stage.backend.close()
@@ -324,7 +403,7 @@ def test_a_file_waits_for_the_disk_unless_its_client_would_time_out(tmp_path, ti
     disk, clock = MemoryFileSystem(), ManualClock()
     stage = Stage(tmp_path, clock=clock, disk=disk)
     for number in range(50):
-        stage.store.put(b"k%d" % number, bytes(100_000))
+        stage.store.put(b"k%d" % number, os.urandom(100_000))
     stage.backups.read(GATEWAY, SnapshotRead(1, 0, 0, timeout_seconds=timeout), 0.0)
     while not stage.parts:
         clock.advance(1)
@@ -349,7 +428,7 @@ def test_a_negative_offset_is_refused(stage: Stage) -> None:
     assert "offset -1" in stage.settle().failure
 
 
-def test_the_size_of_the_store_is_not_reported_as_the_whole_need(tmp_path: Path) -> None:
+def test_a_disk_needs_room_for_the_size_of_the_store(tmp_path: Path) -> None:
     disk = MemoryFileSystem()
     disk.room_bytes = 1
     stage = Stage(tmp_path, disk=disk)
@@ -357,5 +436,4 @@ def test_the_size_of_the_store_is_not_reported_as_the_whole_need(tmp_path: Path)
     part = stage.settle()
     assert part.is_disk_failure
     assert f"at least {stage.source.size().used_bytes}" in part.failure
-    assert "not compressed" in part.failure
     stage.backend.close()

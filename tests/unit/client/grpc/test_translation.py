@@ -8,7 +8,7 @@ from typing import TypeVar, cast
 import pytest
 
 from tests.unit.client.grpc.server import Pair
-from tests.unit.gateway.stage import Stage
+from tests.unit.gateway.etcd.stage import EtcdStage
 from zetcd.client.grpc.connection import Connection
 from zetcd.client.grpc.translation import (
     AUTHENTICATE,
@@ -306,7 +306,7 @@ def test_the_member_learns_the_timeout_of_a_snapshot_but_does_not_enforce_it() -
     member, request = greeted(), SnapshotReadRequest()
     member.say(FrameType.REQ, 9, request)
     assert member.call().deadline is None
-    head, maintenance = member.call().head, Stage().gateway.service._queues.maintenance
+    head, maintenance = member.call().head, EtcdStage().gateway.service._queues.maintenance
 
     def timeout_with(*metadata):
         pending = Pending(None, 9, request, started=0.0, deadline=7.0)

@@ -43,6 +43,7 @@ class EtcdStage(Stage):
         self.to_raft += ready.to_raft
         self.to_apply += [each for each in ready.to_apply if isinstance(each, ApplyWait)]
         self.to_watch += ready.to_watch
+        self.record_snapshots(ready.to_apply)
         for output in gateway.transport.take_output():
             if output.number in self.peers:
                 self.peers[output.number].frames += parse(output.data)

@@ -4,7 +4,7 @@ from __future__ import annotations
 
 from collections.abc import Callable
 from dataclasses import dataclass, field
-from typing import Final
+from typing import Final, NamedTuple
 
 from zetcd.core.etcd_snapshot.bolt.layout import (
     BRANCH_ELEMENT,
@@ -33,11 +33,19 @@ _CHILDREN_MIN: Final = 2
 _PAIRS_MIN: Final = 4
 
 
+class Gap(NamedTuple):
+    """Bytes that take up room in the file but are not written, because they are still compressed in ``record``."""
+
+    offset: int
+    size: int
+    record: bytes
+
+
 @dataclass(slots=True)
 class _Leaf:
     """The leaf that is being filled."""
 
-    pairs: list[tuple[bytes, bytes, int]] = field(default_factory=list)
+    pairs: list[tuple[bytes, bytes, int, Gap | None]] = field(default_factory=list)
     size: int = PAGE.size
 
 
@@ -56,9 +64,15 @@ class BoltWriter:
     file.
     """
 
-    def __init__(self, pwrite: Callable[[bytes, int], object]) -> None:
-        """Create a writer that writes through ``pwrite(content, offset)``. The two meta pages are written last."""
+    def __init__(
+        self, pwrite: Callable[[bytes, int], object], gaps: list[Gap] | None = None
+    ) -> None:
+        """Create a writer that writes through ``pwrite(content, offset)``. The two meta pages are written last.
+
+        Before each write, the gaps that its content omits are appended to ``gaps``, with their offsets in the file.
+        """
         self._pwrite = pwrite
+        self._gaps = gaps
         self._next_page = _FIRST_PAGE
         self._buffer = [PAGE.pack(_FREELIST, FREELIST_PAGE, 0, 0).ljust(PAGE_BYTES, b"\0")]
         self._buffer_offset = _FREELIST * PAGE_BYTES
@@ -77,10 +91,10 @@ class BoltWriter:
         self._name = name
         self._begin_tree()
 
-    def add(self, key: bytes, value: bytes) -> None:
-        """Add a key-value pair to the open bucket."""
+    def add(self, key: bytes, value: bytes, gap: Gap | None = None) -> None:
+        """Add a key-value pair to the open bucket. The offset of ``gap`` counts from the start of ``value``."""
         assert self._name is not None, "no bucket is open"
-        self._add(key, value, 0)
+        self._add(key, value, 0, gap)
 
     def end_bucket(self) -> None:
         """Close the current bucket."""
@@ -99,7 +113,7 @@ class BoltWriter:
         assert self._name is None, "a bucket is still open"
         self._begin_tree()
         for name, value, flags in self._buckets:
-            self._add(name, value, flags)
+            self._add(name, value, flags, None)
         root = self._end_tree() or self._write_leaf(_Leaf())
         self._flush()
         for page_id in (0, 1):
@@ -124,18 +138,18 @@ class BoltWriter:
         self._leaf = _Leaf()
         self._levels = []
 
-    def _add(self, key: bytes, value: bytes, flags: int) -> None:
+    def _add(self, key: bytes, value: bytes, flags: int, gap: Gap | None) -> None:
         assert self._last_key is None or self._last_key < key, (
             "keys must be added in ascending order"
         )
         self._last_key = key
-        size = LEAF_ELEMENT.size + len(key) + len(value)
+        size = LEAF_ELEMENT.size + len(key) + len(value) + (0 if gap is None else gap.size)
         leaf = self._leaf
         capacity = PAGE_BYTES if len(leaf.pairs) >= _PAIRS_MIN else BUFFER_BYTES
         if leaf.pairs and leaf.size + size > capacity:
             self._end_leaf()
             leaf = self._leaf
-        leaf.pairs.append((key, value, flags))
+        leaf.pairs.append((key, value, flags, gap))
         leaf.size += size
 
     def _end_leaf(self) -> None:
@@ -150,6 +164,7 @@ class BoltWriter:
         if branch.size + size > PAGE_BYTES and len(branch.children) > _CHILDREN_MIN:
             # Carry the last child over to the next branch, so that the next branch has at least two children.
             kept = branch.children.pop()
+            branch.size -= BRANCH_ELEMENT.size + len(kept[0])
             self._end_branch(level)
             branch = self._levels[level]
             branch.children.append(kept)
@@ -176,13 +191,22 @@ class BoltWriter:
     # --- pages --------------------------------------------------------------------------------------
 
     def _write_leaf(self, leaf: _Leaf) -> int:
-        elements, content = [], []
+        elements: list[bytes] = []
+        content = []
         position = LEAF_ELEMENT.size * len(leaf.pairs)
-        for key, value, flags in leaf.pairs:
-            elements.append(LEAF_ELEMENT.pack(flags, position, len(key), len(value)))
+        for key, value, flags, gap in leaf.pairs:
+            size = len(value)
+            if gap is not None:
+                assert self._gaps is not None, "nobody would fill the gap"
+                start = self._next_page * PAGE_BYTES + PAGE.size + LEAF_ELEMENT.size * len(elements)
+                self._gaps.append(
+                    Gap(start + position + len(key) + gap.offset, gap.size, gap.record)
+                )
+                size += gap.size
+            elements.append(LEAF_ELEMENT.pack(flags, position, len(key), size))
             content += [key, value]
-            position += len(key) + len(value) - LEAF_ELEMENT.size
-        return self._write_page(LEAF_PAGE, elements, content)
+            position += len(key) + size - LEAF_ELEMENT.size
+        return self._write_page(LEAF_PAGE, elements, content, leaf.size)
 
     def _write_branch(self, branch: _Branch) -> int:
         elements = []
@@ -190,11 +214,13 @@ class BoltWriter:
         for key, page_id in branch.children:
             elements.append(BRANCH_ELEMENT.pack(position, len(key), page_id))
             position += len(key) - BRANCH_ELEMENT.size
-        return self._write_page(BRANCH_PAGE, elements, [key for key, _ in branch.children])
+        keys = [key for key, _ in branch.children]
+        return self._write_page(BRANCH_PAGE, elements, keys, branch.size)
 
-    def _write_page(self, flags: int, elements: list[bytes], content: list[bytes]) -> int:
+    def _write_page(
+        self, flags: int, elements: list[bytes], content: list[bytes], size: int
+    ) -> int:
         page_id, body = self._next_page, elements + content
-        size = PAGE.size + sum([len(each) for each in body])
         pages = -(-size // PAGE_BYTES)
         self._next_page += pages
         header = PAGE.pack(page_id, flags, len(elements), pages - 1)
