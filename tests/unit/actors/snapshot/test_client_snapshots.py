@@ -48,6 +48,8 @@ class Stage:
         self.directory.mkdir()
         self.backend = LmdbBackend(directory / "db", map_bytes=MAP_BYTES, keys=keys)
         initialise(self.backend, Identity(1, 2), ())
+        with self.backend.write() as transaction:
+            transaction.convert(has_checksums=True)
         self.store = SmallStore(self.backend)
         self.source = LmdbSource(self.backend, map_bytes=MAP_BYTES)
         self.parts: list[tuple[Address, SnapshotPart]] = []
@@ -232,7 +234,7 @@ def test_an_encrypted_member_sends_clear_text_and_has_none_on_its_disk(tmp_path:
         (tmp_path / name).mkdir()
         stage = Stage(tmp_path / name, given)
         for number in range(400):
-            stage.store.put(b"k%d" % number, secret * 200)
+            stage.store.put(b"k%d" % number, secret * 100)
         stage.read(0, 0)
         part = stage.settle()
         on_disk = b"".join(each.read_bytes() for each in stage.directory.iterdir())
