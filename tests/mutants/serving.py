@@ -46,7 +46,7 @@ SERVING: Final = (
         (
             Edit(
                 "zetcd/actors/snapshot/client_snapshots.py",
-                " and _index_of(source) >= making.needed_index:",
+                " and _index_of(source) >= needed_index:",
                 ":",
             ),
         ),
