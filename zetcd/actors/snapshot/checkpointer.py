@@ -54,8 +54,6 @@ class CheckpointPauses(NamedTuple):
 PAUSES = CheckpointPauses()
 #: How often a reader polls while waiting for a compaction to finish.
 WAITING_SECONDS: Final = 0.01
-#: A disk is slow if the log asks for longer pauses than this, which it does when its syncs take more than 8 ms.
-_SLOW_DISK_PAUSE_SECONDS: Final = 0.04
 
 
 def _policy_options(config: Config) -> PolicyOptions:
@@ -124,6 +122,8 @@ class Checkpointer:
         self._newest: CheckpointInfo | None = None
         self._next_poll = 0.0
         self._next_step = 0.0
+        #: The time at which the pause after the latest flush ended.
+        self._flush_ended = 0.0
         self._next_mark = 0.0
         self._created_count = 0
         self.failed_count = 0
@@ -227,17 +227,17 @@ class Checkpointer:
             self._step_verification(self._verification, now)
         elif self._unmarked is not None:
             self._mark(self._unmarked, now)
-        if store is not None and self._is_idle() and now >= self._next_poll:
+        if self._is_idle() and now >= self._next_poll:
             self._poll(store, now)
 
     def _is_idle(self) -> bool:
         return self._draft is None and self._verification is None and self._unmarked is None
 
-    def _poll(self, store: CheckpointSource, now: float) -> None:
+    def _poll(self, store: CheckpointSource | None, now: float) -> None:
         """Start a checkpoint if one is due, or verify an existing checkpoint that is not marked yet."""
         self._next_poll = now + self._pauses.poll
         size = self._log_size
-        if size is None:
+        if size is None or store is None:
             return
         with store.read() as transaction:
             self._applied_index = load_consistent_index(transaction)
@@ -271,7 +271,7 @@ class Checkpointer:
             ),
             last_index=size.last_index,
             file_bytes=0 if newest is None else newest.trailer.file_bytes,
-            is_disk_slow=size.pause_seconds > _SLOW_DISK_PAUSE_SECONDS,
+            is_disk_slow=size.is_disk_slow,
         )
         is_wanted = any(
             index < each <= self._applied_index
@@ -331,7 +331,10 @@ class Checkpointer:
                 # Flush before copying more data. Otherwise, the kernel would write out all dirty pages in one burst
                 # after 30 seconds.
                 draft.flush_slice()
-                self._next_step = now + self._pause_for_log(draft)
+                pause = self._pause_for_log(draft)
+                # Reading the slice counts toward the rate limit, but not toward a pause for the log.
+                since = now if pause > self._pause_seconds else self._flush_ended
+                self._next_step = self._flush_ended = max(now, since + pause)
                 return
             info = draft.step()
         except Compacted:
@@ -451,7 +454,8 @@ class Checkpointer:
     def wake_at(self) -> float:
         if self._draft is not None or self._verification is not None:
             return self._next_step
-        return self._next_mark if self._unmarked is not None else self._next_poll
+        due = self._next_mark if self._unmarked is not None else self._next_poll
+        return max(due, self._next_step)
 
     def facts(self) -> tuple[tuple[str, str], ...]:
         """Return the sorted checkpoint statistics for `zetcd status`."""

@@ -248,10 +248,32 @@ def test_a_few_large_entries_get_a_checkpoint_unless_a_setting_defers_it(
 def test_an_early_checkpoint_waits_while_the_disk_is_slow(bench: Bench) -> None:
     bench.store.used_bytes = 100 << 20
     bench.store.apply(9)
-    for pause, expected in ((0.05, []), (0.01, [9])):
-        bench.checkpointer.log_size(LogSize(9, 0, 100 << 20, pause_seconds=pause))
+    for is_slow, expected in ((True, []), (False, [9])):
+        bench.checkpointer.log_size(LogSize(9, 0, 100 << 20, is_disk_slow=is_slow))
         bench.turns(12)
         assert bench.indexes() == expected
+
+
+def test_the_actor_sleeps_while_the_store_is_being_rebuilt(bench: Bench) -> None:
+    bench.log()
+    for now in (5.0, 10.0):
+        bench.checkpointer.advance(None, now)
+        assert bench.checkpointer.wake_at() > now
+
+
+def test_other_work_counts_toward_the_rate_limit(bench: Bench) -> None:
+    """The limit allows one slice per second, so only the first of four flushes needs no pause."""
+    settings = SnapshotConfig(log_bytes_min=0, write_bytes_per_second=4)
+    config = Config(wal_dir="/no/log", snapshot_count=10, snapshot=settings)
+    bench.checkpointer = bench.configured(config)
+    bench.store.apply(20)
+    bench.log()
+    bench.turns(5)
+    bench.clock.advance(2.0)
+    began = bench.clock.seconds
+    bench.turns(5)
+    assert bench.indexes() == [20]
+    assert bench.clock.seconds - began == pytest.approx(3.0, abs=0.01)
 
 
 def test_nothing_is_made_before_enough_entries(bench: Bench) -> None:
