@@ -257,6 +257,11 @@ class RequestPipeline:
         return self.serving_state.obstacle(Requirement.VOTE) is Obstacle.LEARNER
 
     @property
+    def has_other_voters(self) -> bool:
+        members, own_id = self._queues.members.members, self._options.node_id
+        return any(each.id != own_id and not each.is_learner for each in members)
+
+    @property
     def waits_for_apply(self) -> bool:
         """Whether any read is waiting for its read index to be applied."""
         return bool(self._queues.reads.waiting_for_apply())

@@ -10,6 +10,7 @@ following kinds of delay count:
 
 A leader hands over as soon as it lags, because all lease renewals depend on it. Clients are sent away later, because
 they are better off waiting for a short stall to end. They are accepted again as soon as the delay is short again.
+A member that has just started does not wait, because its clients are already using the other members.
 
 A nearly full backlog is treated as a stall even before it causes a delay, so that in-flight calls can still succeed.
 
@@ -48,6 +49,9 @@ _KEEPS_UP_SHARE: Final = 0.5
 #: A lagging member steps aside when its delay reaches this multiple of ``timeout_seconds``. A call with the usual
 #: deadline of 5 s then still has time to succeed at another member.
 _ASIDE_FACTOR: Final = 3.0
+#: The delay at which a member steps aside after a start. This is shorter than the delay of its gateways' handshakes, so
+#: that new clients do not begin to write to it.
+_RETURNING_SECONDS: Final = 0.5
 
 
 class MemberProgress(NamedTuple):
@@ -88,6 +92,8 @@ class StepAsidePolicy:
         #: Whether another member that serves clients has been ahead of this one since it began to lag.
         self._is_overtaken = False
         self._is_catching_up = True
+        #: Whether the member may step aside early. It does so only once, so that a steady delay keeps nobody out.
+        self._is_returning = True
         self._applied: Index = 0
         #: The index that the member must apply, and how long the member has been behind that index.
         self._target: Index = 0
@@ -103,7 +109,7 @@ class StepAsidePolicy:
 
     def apply_restarted(self) -> None:
         """Record that the apply actor has restarted and may have to rebuild its store."""
-        self._is_catching_up = True
+        self._is_catching_up = self._is_returning = True
 
     def advance(self, progress: MemberProgress, seconds: float) -> None:
         """Process an observation made ``seconds`` after the previous one."""
@@ -125,9 +131,15 @@ class StepAsidePolicy:
         if progress.is_contradicted and progress.max_peer_applied is not None:
             return CONTRADICTED
         is_due = self.reason or progress.is_backlog_nearly_full or self._is_behind(_ASIDE_FACTOR)
-        return self.lag if is_due and self._is_overtaken else ""
+        return self.lag if (is_due or self._is_slow_to_return) and self._is_overtaken else ""
+
+    @property
+    def _is_slow_to_return(self) -> bool:
+        return self._is_returning and self.behind_seconds >= _RETURNING_SECONDS
 
     def _take_next_target(self, progress: MemberProgress) -> None:
+        if self.reason:
+            self._is_returning = False
         if self._target > 0 and not self._is_behind(_KEEPS_UP_SHARE):
             self.lag = ""
         if not self._is_behind(_ASIDE_FACTOR):
@@ -135,7 +147,7 @@ class StepAsidePolicy:
         self._target = max(progress.committed, progress.max_peer_applied or 0)
         self.behind_seconds = self._idle_seconds = self._disk_seconds = 0.0
         if progress.max_peer_applied is not None and progress.applied >= progress.max_peer_applied:
-            self._is_catching_up = False
+            self._is_catching_up = self._is_returning = False
 
     def _is_behind(self, factor: float) -> bool:
         return self.behind_seconds >= factor * self._timeout_seconds
@@ -157,7 +169,7 @@ class StepAsidePolicy:
 
     def _check_delay(self) -> None:
         if self._is_catching_up:
-            if self._is_behind(_CATCH_UP_FACTOR):
+            if self._is_slow_to_return or self._is_behind(_CATCH_UP_FACTOR):
                 self.lag = CATCHING_UP
         elif max(self._idle_seconds, self._disk_seconds) >= self._timeout_seconds:
             self.lag = STALLED

@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import pytest
 
+from zetcd.gateway.etcd.client_redirector import HANDSHAKE_DELAY_SECONDS
 from zetcd.health.aside import (
     CATCHING_UP,
     STALLED,
@@ -90,6 +91,41 @@ def test_a_long_replay_counts_although_apply_computes():
     member.applied = 0
     assert member.run(3.2, speed=1, is_computing=True)[-1] == CATCHING_UP
     assert not member.run(0.2, speed=10_000)[-1]
+
+
+def starting(applied: int) -> Member:
+    member = Member()
+    member.rule, member.applied, member.cluster = StepAsidePolicy(1.0), applied, 10_000
+    return member
+
+
+def test_a_member_that_starts_behind_steps_aside_before_its_first_handshake_ends():
+    member = starting(0)
+    assert member.run(HANDSHAKE_DELAY_SECONDS - 0.1, speed=1, is_computing=True)[-1] == CATCHING_UP
+    assert all(member.run(1, speed=1, is_computing=True))
+    assert not member.run(0.1, speed=20_000)[-1]
+
+
+def test_a_member_that_rebuilds_its_store_while_it_runs_steps_aside_as_early():
+    member = Member()
+    member.rule.apply_restarted()
+    member.applied = 0
+    assert member.run(HANDSHAKE_DELAY_SECONDS - 0.1, speed=1, is_computing=True)[-1] == CATCHING_UP
+
+
+@pytest.mark.parametrize("elsewhere", [None, 0])
+def test_a_member_that_starts_keeps_its_clients_if_no_other_member_is_ahead(elsewhere):
+    assert not any(starting(0).run(60, speed=1, is_computing=True, max_peer_applied=elsewhere))
+
+
+def test_a_member_that_catches_up_at_once_never_steps_aside():
+    assert not any(starting(9_900).run(5, speed=30))
+
+
+def test_a_steady_delay_since_the_start_sends_clients_away_only_once():
+    reasons = starting(9_800).run(60, speed=10)
+    assert any(reasons[:30])
+    assert not any(reasons[30:])
 
 
 def test_a_member_serves_in_every_gap_between_stalls():

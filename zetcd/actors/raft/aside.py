@@ -18,7 +18,7 @@ from zetcd.config import Config
 from zetcd.core.raft.inflights import UNSYNCED_WINDOWS
 from zetcd.core.raft.raw_node import RawNode
 from zetcd.core.raft.status import CoreStatus
-from zetcd.health.aside import STALLED, MemberProgress, StepAsidePolicy
+from zetcd.health.aside import CATCHING_UP, STALLED, MemberProgress, StepAsidePolicy
 from zetcd.health.serving import sync_stall
 from zetcd.messages.aside import StepAside, SyncStall
 from zetcd.runtime.mailbox import Address, Mailbox
@@ -105,7 +105,9 @@ class AsideCheck:
     def _announce(self, reason: str) -> None:
         for gateway in self._gateways:
             self._mailbox.send(gateway, StepAside(reason))
+        log = structlog.get_logger()
         if reason:
-            structlog.get_logger().warning("sending clients to other members", reason=reason)
+            write = log.info if reason == CATCHING_UP else log.warning
+            write("sending clients to other members", reason=reason)
         else:
-            structlog.get_logger().info("taking clients again")
+            log.info("taking clients again")

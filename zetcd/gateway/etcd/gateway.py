@@ -590,9 +590,15 @@ class EtcdGateway(ProtocolGateway):
         While clients are being redirected, new handshakes are delayed so that load balancers prefer other members.
         """
         super().update_redirection(now)
-        self.transport.delay_handshakes(HANDSHAKE_DELAY_SECONDS if self.is_aside else 0.0)
+        self._update_handshake_delay()
         if not self.is_aside:
             self._redirector.send_delayed(float("inf"))
+
+    def _update_handshake_delay(self) -> None:
+        # A member that has just started needs this time to learn whether the others are serving.
+        may_step_aside = self.serving_state.is_rebuilding and self.service.has_other_voters
+        is_delayed = self.is_aside or may_step_aside
+        self.transport.delay_handshakes(HANDSHAKE_DELAY_SECONDS if is_delayed else 0.0)
 
     def _step_aside(self, now: float) -> None:
         self._now = self._replies.now = now
@@ -667,6 +673,8 @@ class EtcdGateway(ProtocolGateway):
         if self.is_aside:
             self._redirector.send_delayed(now)
         service.advance(now)
+        if self.transport.handshake_delay or not service.gate.is_clear:
+            self._update_handshake_delay()
         self._watch.encoder.work = 0
         for token in self._outbox.advance(now):
             self._on_writable(token)

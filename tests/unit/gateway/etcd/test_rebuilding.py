@@ -7,12 +7,20 @@ import json
 import pytest
 
 from tests.unit.gateway.etcd.stage import EtcdStage
-from tests.unit.gateway.stage import NODE, TERM, Stage
+from tests.unit.gateway.stage import MEMBERS, NODE, TERM, Stage
 from tests.unit.gateway.transport.grpc.peer import data, header_block, headers, message
+from zetcd.api.http2.frames import PREFACE, pack_settings
 from zetcd.errors import Code, NoLeader
 from zetcd.gateway.etcd.proto import rpc_pb2 as pb
 from zetcd.messages.cluster import REBUILDING, StatusRequest
-from zetcd.messages.node import ApplyReached, LeaderInfo, RaftStatus, RaftStatusRequest, Role
+from zetcd.messages.node import (
+    ApplyReached,
+    LeaderInfo,
+    MemberTable,
+    RaftStatus,
+    RaftStatusRequest,
+    Role,
+)
 
 LEADER = NODE + 1
 OWN_CLIENT = (b"user-agent", b"zetcd-operator/0.10.0")
@@ -162,3 +170,43 @@ def test_a_status_call_is_forgotten_when_its_client_leaves():
     run(stage, 1.0)
     assert stage.gateway.facts()["pending"] == 0
     assert stage.gateway.service.gate.due_at == float("inf")
+
+
+def is_greeted(stage) -> bool:
+    """Connect as a gRPC client does, and return whether the handshake completes at once."""
+    transport = stage.gateway.transport
+    number = transport.connect(stage.now)
+    transport.receive(number, PREFACE + pack_settings({}), stage.now)
+    return number in [each.number for each in transport.take_output()]
+
+
+@pytest.mark.parametrize(("rebuild", "leader"), REBUILDS)
+def test_handshakes_are_delayed_from_the_first_connection_until_the_store_is_rebuilt(
+    rebuild, leader
+):
+    stage = StartingStage()
+    rebuild(stage, leader)
+    stage.turn()
+    assert not is_greeted(stage)
+    finish_rebuild(stage)
+    stage.turn()
+    assert is_greeted(stage)
+
+
+def test_a_delayed_handshake_ends_with_the_replay():
+    stage = StartingStage()
+    replay(stage, LEADER)
+    stage.turn()
+    assert not is_greeted(stage)
+    stage.advance_to(3)
+    stage.reach()
+    stage.gateway.ready(stage.now)
+    assert stage.gateway.transport.take_output()
+
+
+def test_the_only_voter_delays_no_handshake():
+    stage = StartingStage()
+    stage.step_node(MemberTable((MEMBERS[0], MEMBERS[2])))
+    replay(stage, NODE)
+    stage.turn()
+    assert is_greeted(stage)
