@@ -1,4 +1,4 @@
-"""Checks that a member that rebuilds its store does not pass for one that is back."""
+"""Checks that a member that rebuilds its store does not pass for one that is back, and alarms nobody."""
 
 from __future__ import annotations
 
@@ -11,6 +11,7 @@ import pytest
 
 from tests.integration.cluster import PATIENCE_SECONDS, Cluster, Node, wait_until
 from tests.integration.zetcdctl import Control
+from zetcd import __version__
 from zetcd.client import Client
 from zetcd.messages.kv import PutRequest, TxnRequest, TxnResponse
 
@@ -33,8 +34,15 @@ def revision_from_zetcdctl(endpoint: str) -> int:
     return found["Status"]["header"]["revision"]
 
 
+def lines_of(node: Node) -> list[dict]:
+    return [json.loads(line) for line in node.log().splitlines()]
+
+
 def test_the_first_status_after_the_loss_of_the_store_has_the_last_revision(tmp_path):
-    with Cluster(tmp_path, 1) as cluster, ThreadPoolExecutor() as threads:
+    with (
+        Cluster(tmp_path, 1, 'warning-apply-duration = "0s"\n') as cluster,
+        ThreadPoolExecutor() as threads,
+    ):
         (node,) = cluster.nodes
         with Client(node.endpoint, timeout=PATIENCE_SECONDS) as client:
             for number in range(TRANSACTIONS):
@@ -43,6 +51,21 @@ def test_the_first_status_after_the_loss_of_the_store_has_the_last_revision(tmp_
         node.stop()
         shutil.rmtree(node.config.disk_store_dir())
         found = threads.map(revision_from_zetcdctl, (node.endpoint, node.client_url))
+        earlier_lines = len(lines_of(node))
         node.start()
         first = wait_until(lambda: revision_from_json(node), "the member reports its status")
         assert [first, *found] == [revision] * 3
+    slow = [each for each in lines_of(node)[earlier_lines:] if "expected_duration" in each]
+    assert not [each for each in slow if 'key:"0/0"' in each["request"]]
+
+
+def test_the_log_of_a_new_member_alarms_nobody(tmp_path):
+    with Cluster(tmp_path, 2) as cluster:
+        node = cluster.nodes[0]
+        wait_until(lambda: node.actor("apply-0").facts.get("checksums") == "true", "it is set up")
+    lines = lines_of(node)
+    assert {each["version"] for each in lines if "version" in each} == {__version__}
+    assert not [each for each in lines if each["event"] == "store converted"]
+    assert not [
+        each for each in lines if "new log" in each.get("reason", "") and each["level"] != "info"
+    ]

@@ -494,7 +494,9 @@ class ApplyActor(Actor):
             wanted = wanted[:done]
         seconds, expected = self.clock.now() - began, self._config.warning_apply_duration
         self._metrics.applied(output.counts, seconds, is_slow=seconds > expected)
-        if seconds > expected:
+        # A replay uses large transactions on purpose, and reports its progress instead.
+        is_replay = not self.is_ready and self._applier.state.consistent_index < self._committed
+        if seconds > expected and not is_replay:
             log_slow_apply(wanted, output, seconds, expected)
         if self._long_entry.is_large and not self.is_draining:
             # Free the memory first, because a large response is copied when it is sent to the gateway.

@@ -16,11 +16,13 @@ from zetcd.gateway.audit.slow_requests import SlowRequest, SlowRequests
 from zetcd.messages.codec import decoder_of
 from zetcd.messages.node import ProposalBatch
 from zetcd.messages.raft import EntryType, LogEntry
-from zetcd.messages.request_text import operation_name, request_text
+from zetcd.messages.request_text import SLOW_TEXT_MAX, operation_name, request_text
 
 _BATCH_DECODER: Final = decoder_of(ProposalBatch)
 #: The maximum number of requests that are logged for a slow batch.
 _LOGGED_MAX: Final = 10
+#: No further request is logged once the earlier ones take this many characters.
+_TEXTS_MAX: Final = 500
 #: The placeholder that etcd logs when the client address is unknown.
 _NO_REMOTE: Final = "No remote client info."
 
@@ -40,9 +42,12 @@ def log_slow_apply(
         if entry.type is EntryType.NORMAL and entry.data
         for request in _BATCH_DECODER.decode(entry.data).requests
     ]
-    texts = [f"{operation_name(each)}:<{request_text(each)}>" for each in requests[:_LOGGED_MAX]]
-    if len(requests) > _LOGGED_MAX:
-        texts.append(f"and {len(requests) - _LOGGED_MAX} more")
+    texts: list[str] = []
+    for each in requests[:_LOGGED_MAX]:
+        if sum(map(len, texts)) < _TEXTS_MAX:
+            texts.append(f"{operation_name(each)}:<{request_text(each, SLOW_TEXT_MAX)}>")
+    if len(requests) > len(texts):
+        texts.append(f"and {len(requests) - len(texts)} more")
     bodies = [len(body) for due in output.results for body in due.results.bodies]
     structlog.get_logger().warning(
         "apply request took too long",

@@ -25,6 +25,8 @@ from zetcd.messages.kv import Compare, CompareTarget, KeyValue
 _KEY_MAX: Final = 256
 #: The maximum length of the formatted request, in characters. The request itself can be several megabytes in size.
 _TEXT_MAX: Final = 4_000
+#: The limit for slow requests, of which many can be logged each second.
+SLOW_TEXT_MAX: Final = 1_000
 #: Maps each comparison target to the field name used for its operand.
 _TARGETS: Final = {
     CompareTarget.VERSION: "version",
@@ -42,16 +44,16 @@ _ESCAPES: Final = {
 }
 
 
-def request_text(request: Message) -> str:
+def request_text(request: Message, length_max: int = _TEXT_MAX) -> str:
     """Format a request for logging, omitting any values."""
     parts: list[str] = []
     length = 0
     for part in _fields(request):
         parts.append(part)
         length += len(part)
-        if length > _TEXT_MAX:
+        if length > length_max:
             # Stop early, since a transaction can contain a hundred thousand operations.
-            return f"{''.join(parts)[:_TEXT_MAX]}..."
+            return f"{''.join(parts)[:length_max]}..."
     return "".join(parts)
 
 

@@ -13,7 +13,7 @@ from zetcd.core.apply.output import PendingResults
 from zetcd.gateway.audit.slow_requests import SlowRequests
 from zetcd.gateway.pending import Pending
 from zetcd.messages.codec import encode
-from zetcd.messages.kv import PutRequest, RangeRequest, RangeResponse, ResponseHeader
+from zetcd.messages.kv import PutRequest, RangeRequest, RangeResponse, ResponseHeader, TxnRequest
 from zetcd.messages.lease import LeaseGrantRequest
 from zetcd.messages.node import ActorRole, ApplyResults, Origin, ProposalBatch
 from zetcd.messages.raft import EntryType, LogEntry
@@ -76,3 +76,15 @@ def test_a_slow_batch_names_what_was_in_it() -> None:
             "response": "size:5",
         }
     ]
+
+
+def test_a_slow_batch_of_large_transactions_makes_a_short_line() -> None:
+    txn = TxnRequest((), tuple(PutRequest(b"%0200d" % number) for number in range(128)))
+    data = encode(ProposalBatch(Origin(1, ActorRole.GATEWAY, 0, 1), 1, (txn,) * 12))
+    structlog.reset_defaults()
+    with capture_logs() as logs:
+        log_slow_apply([LogEntry(EntryType.NORMAL, 1, 2, data)], ApplyOutput(), 1.5, 0.1)
+    (line,) = logs
+    assert len(line["request"]) < 1_500
+    assert line["request"].startswith("txn:<")
+    assert line["request"].endswith("...> and 11 more")

@@ -49,6 +49,14 @@ def test_a_line_carries_node_actor_and_term(path: Path) -> None:
     }
 
 
+@pytest.mark.parametrize("logger", ["native", "zap"])
+def test_a_long_text_is_cut_off_but_a_traceback_is_not(path: Path, logger: str) -> None:
+    telemetry.configure_process(outputs=(str(path),), logger=logger)
+    telemetry.get_logger().warning("refused", reason="x" * 50_000, traceback="y" * 5_000)
+    (line,) = lines_of(path)
+    assert (line["reason"], line["traceback"]) == ("x" * 4_000 + "...", "y" * 5_000)
+
+
 def test_the_term_is_left_out_until_it_is_known(path: Path) -> None:
     telemetry.configure_process(outputs=(str(path),))
     log = telemetry.get_logger()

@@ -92,8 +92,8 @@ class Members:
         self._version = version
         if version.log_version != before.log_version:
             structlog.get_logger().info(
-                "cluster version is set",
-                version=first_release_with(version.log_version),
+                "cluster agreed on its data formats",
+                oldest_compatible_release=first_release_with(version.log_version),
                 is_downgrade=version.is_downgrade,
             )
 

@@ -60,7 +60,8 @@ class StoreConversion:
         if self._store.size().used_bytes <= SMALL_BYTES_MAX:
             with self._store.write() as transaction:
                 transaction.convert(has_checksums=self._wants_checksums)
-            self._on_converted()
+            # Every new store passes through here, so this is not worth a log line.
+            self._has_checksums = self._wants_checksums
         else:
             self._log.info("converting the store", checksums=self._wants_checksums)
             self._is_copying = True
@@ -73,17 +74,14 @@ class StoreConversion:
             return
         self._is_copying = False
         if not failure:
-            self._on_converted()
+            self._has_checksums = self._wants_checksums
+            self._log.info("store converted", checksums=self._has_checksums)
         elif self._wants_checksums != self._has_checksums:
             self._log.warning(
                 "the store was not converted", reason=failure, retry_seconds=self._retry_seconds
             )
             self._next_at = now + self._retry_seconds
             self._retry_seconds = min(2 * self._retry_seconds, _RETRY_SECONDS_MAX)
-
-    def _on_converted(self) -> None:
-        self._has_checksums = self._wants_checksums
-        self._log.info("store converted", checksums=self._has_checksums)
 
     def fact(self) -> tuple[str, str]:
         """Return the `zetcd status` field that shows whether stored values have checksums."""

@@ -91,7 +91,9 @@ class LivenessCheck:
         if self._was_fit:
             self._log.info("eligible for leadership again")
         else:
-            self._log.warning("ineligible for leadership", reason=reason or core.unfit_reason())
+            # Every new member starts with a new log.
+            write = self._log.info if not reason and core.recovery_status() else self._log.warning
+            write("ineligible for leadership", reason=reason or core.unfit_reason())
 
     def _is_wal_stopped(self) -> bool:
         return self.wal_pid != 0 and is_stopped(self.wal_pid)

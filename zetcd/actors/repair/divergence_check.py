@@ -278,7 +278,6 @@ class DivergenceCheck:
             self._round.step(response, now)
 
     def _record_result(self, result: RoundResult) -> None:
-        tally = self._schedule.tally
         if result.comparison.outcome is ComparisonOutcome.DIFFERENT:
             suspects = [f"{each:016x}" for each in result.comparison.suspects]
             self._log.error(
@@ -286,13 +285,12 @@ class DivergenceCheck:
                 revision=result.revision,
                 members=suspects,
             )
-        if not result.is_passed:
-            self._log.warning(
-                "consistency check between members did not pass",
+        elif not result.is_passed:
+            missing = [f"{member_id:016x}: {why}" for member_id, why in result.failures]
+            self._log.info(
+                "consistency check between members was incomplete, and will be repeated",
                 revision=result.revision,
-                outcome=result.comparison.outcome.value,
-                failures=[f"{member_id:016x}: {why}" for member_id, why in result.failures],
-                failed_rounds=tally.failed,
+                reason="; ".join(missing) or "the members had compacted different revisions",
             )
         elif self._compact_revision > self._compared_revision:
             self._compared_revision = self._compact_revision

@@ -16,7 +16,7 @@ from zetcd.messages.auth import AuthChange, AuthQuery
 from zetcd.messages.base import Message
 from zetcd.messages.codec import encode
 from zetcd.messages.kv import DeleteRangeRequest, PutRequest, RangeRequest, TxnRequest, TxnResponse
-from zetcd.messages.request_text import request_text
+from zetcd.messages.request_text import SLOW_TEXT_MAX, request_text
 
 #: The maximum number of slow requests recorded per second.
 _RECORDED_MAX: Final = 20
@@ -102,7 +102,7 @@ def _describe_request(pending: Pending, seconds: float, response: Message | None
         request_count = int(isinstance(request, PutRequest))
         is_read = isinstance(request, RangeRequest)
     return slow._replace(
-        text=request_text(request),
+        text=request_text(request, SLOW_TEXT_MAX),
         request_bytes=len(encode(request)),
         request_count=request_count,
         response_bytes=pending.parts_bytes + _encoded_bytes(pending, response),

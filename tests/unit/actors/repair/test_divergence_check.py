@@ -59,6 +59,21 @@ def test_the_first_comparison_after_a_compaction_is_told_of() -> None:
     assert (said["number_of_hashes_checked"], said["compact_revision"]) == (1, 10)
 
 
+def test_a_member_that_is_catching_up_causes_no_warning() -> None:
+    structlog.reset_defaults()
+    with capture_logs() as logs:
+        cluster = CheckedCluster()
+        behind = cluster.members[2]
+        behind.is_away = True
+        cluster.apply(PutRequest(b"late"))
+        behind.is_away = False
+        cluster.lead(0)
+        cluster.run(70)
+    (said,) = logs
+    assert said["log_level"] == "info"
+    assert f"{behind.id:x}" in said["reason"]
+
+
 def tamper(member: CheckedMember) -> None:
     with member.backend.write() as transaction:
         record = transaction.table(Table.REV).get(pack_key(9, 0))
