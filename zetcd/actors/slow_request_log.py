@@ -21,8 +21,6 @@ from zetcd.messages.request_text import SLOW_TEXT_MAX, operation_name, request_t
 _BATCH_DECODER: Final = decoder_of(ProposalBatch)
 #: The maximum number of requests that are logged for a slow batch.
 _LOGGED_MAX: Final = 10
-#: No further request is logged once the earlier ones take this many characters.
-_TEXTS_MAX: Final = 500
 #: The placeholder that etcd logs when the client address is unknown.
 _NO_REMOTE: Final = "No remote client info."
 
@@ -44,7 +42,7 @@ def log_slow_apply(
     ]
     texts: list[str] = []
     for each in requests[:_LOGGED_MAX]:
-        if sum(map(len, texts)) < _TEXTS_MAX:
+        if sum(map(len, texts)) < SLOW_TEXT_MAX:
             texts.append(f"{operation_name(each)}:<{request_text(each, SLOW_TEXT_MAX)}>")
     if len(requests) > len(texts):
         texts.append(f"and {len(requests) - len(texts)} more")

@@ -132,7 +132,7 @@ class _Waiter:
         self.started = started
         self.deadline = deadline
         self.then = then
-        #: The request, if it may wait beyond ``deadline`` for as long as it is open.
+        #: The request, if it waits for a rebuild for as long as it is open.
         self.pending: Pending | None = None
 
 
@@ -204,7 +204,7 @@ class ReadinessGate:
     def admit_when_rebuilt(self, pending: Pending, step: Step) -> None:
         """Run ``step`` once the store has been rebuilt. As in etcd, only the client limits the wait."""
         then = partial(self._on_admitted, pending, step)
-        held = _Waiter(Requirement.STATUS_WITH_DATA, pending.started, pending.deadline, then)
+        held = _Waiter(Requirement.STATUS, pending.started, pending.deadline, then)
         held.pending = pending
         pending.deadline = pending.client_deadline or float("inf")
         self._decide(held, pending.started)
@@ -233,16 +233,16 @@ class ReadinessGate:
 
     def _decide(self, held: _Waiter, now: float) -> None:
         obstacle = self.serving_state.obstacle(held.need)
-        if obstacle is None:
+        if obstacle is None and held.pending is not None and self.serving_state.is_rebuilding:
+            if held.pending.is_open:
+                self._held.append(held)
+                self.due_at = min(self.due_at, now + _AFTER_DEADLINE_SECONDS)
+        elif obstacle is None:
             held.then(None)
         elif obstacle in (Obstacle.LEARNER, Obstacle.STANDBY):
             # Catch up before rejecting the request, because this learner or standby may already have been promoted.
             then = partial(self._decide_unless_promoted, held, obstacle)
             self.confirm(held.started, held.deadline, then, awaits_leader=self.awaits_leader)
-        elif held.pending is not None and obstacle is Obstacle.REBUILDING:
-            if held.pending.is_open:
-                self._held.append(held)
-                self.due_at = min(self.due_at, now + _AFTER_DEADLINE_SECONDS)
         elif now < held.deadline and self._should_wait(obstacle):
             self._held.append(held)
             self.due_at = min(self.due_at, held.deadline)

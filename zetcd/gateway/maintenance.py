@@ -124,14 +124,7 @@ class Maintenance:
         wants_view = any(type(each.request) is HealthRequest for each in self._statuses)
         return RaftStatusRequest(self._last_status_id, wants_view)
 
-    def raft_status(
-        self,
-        status: RaftStatus,
-        members: MemberTable,
-        *,
-        needs_user: bool,
-        is_rebuilding: bool = False,
-    ) -> None:
+    def raft_status(self, status: RaftStatus, members: MemberTable, *, needs_user: bool) -> None:
         """Respond to the pending status and health requests. ``needs_user`` is true if authentication is enabled."""
         if status.request_id != self._last_status_id:
             return
@@ -150,7 +143,7 @@ class Maintenance:
             raft_applied_index=status.applied,
             errors=(
                 *(() if status.leader else (NoLeader.text,)),
-                *((REBUILDING,) if is_rebuilding else ()),
+                *((REBUILDING,) if self._reads.is_rebuilding() else ()),
                 *map(alarm_text, self._reads.alarms()),
             ),
             db_size_in_use=size.used_bytes,

@@ -160,12 +160,8 @@ class NodeMessageHandler:
 
     def _on_raft_status(self, status: RaftStatus, now: float) -> None:
         to = self._queues
-        needs_user = to.auth_interceptor.identity.is_enabled
         to.maintenance.raft_status(
-            status,
-            to.members,
-            needs_user=needs_user,
-            is_rebuilding=self._serving_state.is_rebuilding,
+            status, to.members, needs_user=to.auth_interceptor.identity.is_enabled
         )
 
     def _on_role_changed(self, message: RoleChanged, now: float) -> None:

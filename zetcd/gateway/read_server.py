@@ -146,6 +146,9 @@ class ReadServer:
         self._context.recent = RecentKeys()
         self._context.encoded = None if self._encode_key is None else EncodedKeys(self._encode_key)
 
+    def is_rebuilding(self) -> bool:
+        return self._serving_state.is_rebuilding
+
     # --- queuing reads ----------------------------------------------------------------------------
 
     def add(self, pending: Pending) -> None:

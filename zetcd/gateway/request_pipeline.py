@@ -125,14 +125,10 @@ class RequestPipeline:
                 raise
 
     def _admit(self, pending: Pending) -> None:
-        head = pending.credentials
+        head, is_status = pending.credentials, type(pending.request) is StatusRequest
         # zetcd's clients use the status call as their handshake, and find the rebuild among its errors.
         is_foreign = isinstance(head, Head) and not is_own_client(head)
-        if (
-            is_foreign
-            and type(pending.request) is StatusRequest
-            and self.serving_state.is_rebuilding
-        ):
+        if is_status and is_foreign and self.serving_state.is_rebuilding:
             self.gate.admit_when_rebuilt(pending, self._process)
         else:
             self.gate.admit_request(self._requirement_of(pending.request), pending, self._process)
@@ -256,7 +252,6 @@ class RequestPipeline:
         """Whether this member is a learner."""
         return self.serving_state.obstacle(Requirement.VOTE) is Obstacle.LEARNER
 
-    @property
     def has_other_voters(self) -> bool:
         members, own_id = self._queues.members.members, self._options.node_id
         return any(each.id != own_id and not each.is_learner for each in members)

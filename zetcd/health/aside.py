@@ -49,8 +49,7 @@ _KEEPS_UP_SHARE: Final = 0.5
 #: A lagging member steps aside when its delay reaches this multiple of ``timeout_seconds``. A call with the usual
 #: deadline of 5 s then still has time to succeed at another member.
 _ASIDE_FACTOR: Final = 3.0
-#: The delay at which a member steps aside after a start. This is shorter than the delay of its gateways' handshakes, so
-#: that new clients do not begin to write to it.
+#: The delay at which a member steps aside after a start. It must end before the gateways' first delayed handshake.
 _RETURNING_SECONDS: Final = 0.5
 
 
@@ -131,15 +130,13 @@ class StepAsidePolicy:
         if progress.is_contradicted and progress.max_peer_applied is not None:
             return CONTRADICTED
         is_due = self.reason or progress.is_backlog_nearly_full or self._is_behind(_ASIDE_FACTOR)
-        return self.lag if (is_due or self._is_slow_to_return) and self._is_overtaken else ""
+        return self.lag if (is_due or self._is_slow_to_return()) and self._is_overtaken else ""
 
-    @property
     def _is_slow_to_return(self) -> bool:
         return self._is_returning and self.behind_seconds >= _RETURNING_SECONDS
 
     def _take_next_target(self, progress: MemberProgress) -> None:
-        if self.reason:
-            self._is_returning = False
+        self._is_returning &= not self.reason
         if self._target > 0 and not self._is_behind(_KEEPS_UP_SHARE):
             self.lag = ""
         if not self._is_behind(_ASIDE_FACTOR):
@@ -169,7 +166,7 @@ class StepAsidePolicy:
 
     def _check_delay(self) -> None:
         if self._is_catching_up:
-            if self._is_slow_to_return or self._is_behind(_CATCH_UP_FACTOR):
+            if self._is_slow_to_return() or self._is_behind(_CATCH_UP_FACTOR):
                 self.lag = CATCHING_UP
         elif max(self._idle_seconds, self._disk_seconds) >= self._timeout_seconds:
             self.lag = STALLED

@@ -38,7 +38,6 @@ from zetcd.errors import (
     Unhealthy,
     ZetcdError,
 )
-from zetcd.messages.cluster import REBUILDING
 from zetcd.messages.health import MemberReport
 from zetcd.messages.node import LeaderInfo, Role
 from zetcd.messages.standby import Phase, StandbyRecord
@@ -72,8 +71,6 @@ class Obstacle(Enum):
     ASIDE = 11
     #: The disk of this member or of a majority has stalled. Only health probes are affected.
     SYNC_STALLED = 12
-    #: The store cannot be read yet, and the member is not waiting for a leader to change that.
-    REBUILDING = 13
 
 
 class Requirement(Enum):
@@ -101,8 +98,6 @@ class Requirement(Enum):
     PRIMARY = 9
     #: The member must be accepting clients. This applies to requests that can be redirected to another member.
     CLIENTS = 10
-    #: Status calls of etcd's clients, which take any response to mean that the member has its data.
-    STATUS_WITH_DATA = 11
 
 
 _STORE_OBSTACLES: Final = (
@@ -114,7 +109,6 @@ _STORE_OBSTACLES: Final = (
 #: Maps each `Requirement` to the obstacles that block it. The first applicable obstacle is reported.
 _OBSTACLES: Final[Mapping[Requirement, tuple[Obstacle, ...]]] = {
     Requirement.STATUS: (Obstacle.STOPPING,),
-    Requirement.STATUS_WITH_DATA: (Obstacle.STOPPING, Obstacle.REBUILDING),
     Requirement.FORWARDING: (
         Obstacle.STOPPING,
         Obstacle.CONTRADICTED,
@@ -304,8 +298,6 @@ class ServingState:
         if obstacle is Obstacle.HELD or obstacle is Obstacle.STANDBY:
             is_hold = obstacle is Obstacle.HELD
             return self.record.phase is not Phase.OPEN if is_hold else self.record.is_standby
-        if obstacle is Obstacle.REBUILDING:
-            return self.is_rebuilding
         return self.is_stopping if obstacle is Obstacle.STOPPING else not self.info.leader
 
     def explain(self, obstacle: Obstacle) -> str:
@@ -322,7 +314,6 @@ class ServingState:
             Obstacle.BEHIND: (
                 f"this member is replaying its log and has applied {self.store_index} of {self.needed_index} entries"
             ),
-            Obstacle.REBUILDING: REBUILDING,
             Obstacle.LEARNER: "not supported for learner",
             Obstacle.NO_VOTE: NO_VOTE,
             Obstacle.SYNC_STALLED: self.sync_stall,
@@ -340,7 +331,7 @@ class ServingState:
 
     @property
     def is_rebuilding(self) -> bool:
-        """Whether `Obstacle.REBUILDING` applies. A repair or a new log can depend on a leader, unlike a replay."""
+        """Whether the store lacks its data, and the member is not waiting for a leader to change that."""
         obstacle = self.obstacle(Requirement.READING)
         is_new_log = obstacle is Obstacle.NOT_CAUGHT_UP and self.info.is_recovering
         if is_new_log or obstacle is Obstacle.REPAIRING:

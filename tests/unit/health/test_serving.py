@@ -12,8 +12,6 @@ from zetcd.health.serving import Obstacle, Requirement, ServingState
 from zetcd.messages.node import LeaderInfo, Role
 from zetcd.messages.standby import Phase, StandbyRecord
 
-STATUSES = {Requirement.STATUS, Requirement.STATUS_WITH_DATA}
-
 
 def standing_of(store_index: int | None = 5, **info) -> ServingState:
     standing = ServingState()
@@ -35,9 +33,9 @@ def standing_of(store_index: int | None = 5, **info) -> ServingState:
         ),
         (
             standing_of(is_learner=True),
-            {*STATUSES, Requirement.LOCAL, Requirement.READING, Requirement.QUORUM_NOW},
+            {Requirement.STATUS, Requirement.LOCAL, Requirement.READING, Requirement.QUORUM_NOW},
         ),
-        (standing_of(contradiction="it has other entries"), STATUSES),
+        (standing_of(contradiction="it has other entries"), {Requirement.STATUS}),
     ],
 )
 def test_what_a_member_may_answer(standing: ServingState, allowed: set[Requirement]) -> None:

@@ -596,9 +596,9 @@ class EtcdGateway(ProtocolGateway):
 
     def _update_handshake_delay(self) -> None:
         # A member that has just started needs this time to learn whether the others are serving.
-        may_step_aside = self.serving_state.is_rebuilding and self.service.has_other_voters
-        is_delayed = self.is_aside or may_step_aside
-        self.transport.delay_handshakes(HANDSHAKE_DELAY_SECONDS if is_delayed else 0.0)
+        is_returning = self.serving_state.is_rebuilding and self.service.has_other_voters()
+        waits = self.is_aside or is_returning
+        self.transport.delay_handshakes(HANDSHAKE_DELAY_SECONDS if waits else 0.0)
 
     def _step_aside(self, now: float) -> None:
         self._now = self._replies.now = now
