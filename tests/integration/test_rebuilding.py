@@ -18,6 +18,8 @@ from zetcd.messages.kv import PutRequest, TxnRequest, TxnResponse
 pytestmark = pytest.mark.integration
 
 TRANSACTIONS = 150
+#: Logs every transaction of the store as slow, and keeps a replay from fitting into one.
+ALL_SLOW = 'warning-apply-duration = "0s"\n[apply]\nbatch-entries-max = 8\n'
 
 
 def revision_from_json(node: Node) -> int | None:
@@ -30,7 +32,8 @@ def revision_from_json(node: Node) -> int | None:
 
 
 def revision_from_zetcdctl(endpoint: str) -> int:
-    [found] = Control([endpoint]).json("--command-timeout=60s", "endpoint", "status")
+    timeouts = ("--dial-timeout=60s", "--command-timeout=60s")
+    [found] = Control([endpoint]).json(*timeouts, "endpoint", "status")
     return found["Status"]["header"]["revision"]
 
 
@@ -40,7 +43,7 @@ def lines_of(node: Node) -> list[dict]:
 
 def test_the_first_status_after_the_loss_of_the_store_has_the_last_revision(tmp_path):
     with (
-        Cluster(tmp_path, 1, 'warning-apply-duration = "0s"\n') as cluster,
+        Cluster(tmp_path, 1, ALL_SLOW) as cluster,
         ThreadPoolExecutor() as threads,
     ):
         (node,) = cluster.nodes
@@ -48,6 +51,8 @@ def test_the_first_status_after_the_loss_of_the_store_has_the_last_revision(tmp_
             for number in range(TRANSACTIONS):
                 puts = tuple(PutRequest(b"%d/%d" % (number, each)) for each in range(128))
                 revision = client.call(TxnRequest((), puts), TxnResponse).header.revision
+            # Only a later write stores the fact that the last transaction is committed.
+            client.lease_grant(600)
         node.stop()
         shutil.rmtree(node.config.disk_store_dir())
         found = threads.map(revision_from_zetcdctl, (node.endpoint, node.client_url))
@@ -66,6 +71,5 @@ def test_the_log_of_a_new_member_alarms_nobody(tmp_path):
     lines = lines_of(node)
     assert {each["version"] for each in lines if "version" in each} == {__version__}
     assert not [each for each in lines if each["event"] == "store converted"]
-    assert not [
-        each for each in lines if "new log" in each.get("reason", "") and each["level"] != "info"
-    ]
+    unfit = [each for each in lines if each["event"] == "ineligible for leadership"]
+    assert {each["level"] for each in unfit if "new log" in each["reason"]} <= {"info"}

@@ -23,7 +23,8 @@ from zetcd.client.web import TlsOptions
 from zetcd.errors import NotConnected, UnknownOutcome
 from zetcd.gateway.etcd.methods import etcd_methods
 from zetcd.gateway.etcd.proto import rpc_pb2 as pb
-from zetcd.gateway.transport.grpc import Call, Transport
+from zetcd.gateway.transport.grpc import Call, Head, Transport
+from zetcd.gateway.transport.grpc.head import is_own_client
 from zetcd.messages.client import FrameType, pack_frame, unpack_header
 from zetcd.messages.cluster import SnapshotReadRequest
 from zetcd.messages.codec import encode
@@ -38,6 +39,7 @@ class EtcdLike:
     def __init__(self, context: ssl.SSLContext | None = None) -> None:
         self._context = context
         self.value = b""
+        self.heads: list[Head] = []
 
     def serve(self, plain: socket.socket) -> None:
         transport = Transport(etcd_methods().values())
@@ -57,6 +59,7 @@ class EtcdLike:
                         connection.sendall(output.data)
 
     def answer(self, call: Call) -> bytes:
+        self.heads.append(call.head)
         if call.head.method.path.endswith("/Put"):
             self.value = pb.PutRequest.FromString(call.message).value
             return pb.PutResponse(header=HEADER).SerializeToString()
@@ -73,6 +76,16 @@ def test_the_synchronous_client() -> None:
         client.put(b"k", value)
         assert client.get(b"k").kvs[0].value == value
         assert (client.cluster_id, client.member_id) == (1, 2)
+
+
+def test_a_member_recognizes_a_client_with_a_name_of_its_own() -> None:
+    server = EtcdLike()
+    with stream(server.serve) as port:
+        options = ClientOptions(endpoints=(f"http://{HOST}:{port}",), client="billing")
+        with Client(options=options) as client:
+            client.status()
+    assert is_own_client(server.heads[0])
+    assert "billing/" in str(server.heads[0].get("user-agent"))
 
 
 def test_the_asyncio_client() -> None:
