@@ -8,7 +8,9 @@ from __future__ import annotations
 import hashlib
 import secrets
 import time
+from collections.abc import Iterable, Iterator
 from contextlib import closing
+from functools import partial
 
 from msgspec.structs import replace
 
@@ -18,48 +20,70 @@ from zetcd.core.apply.auth_tables import AuthTables
 from zetcd.core.apply.standby_record import load_record
 from zetcd.core.apply.tables import load_leases
 from zetcd.core.auth.digest import digest as users_digest
-from zetcd.core.mvcc.backend import ReadTransaction, Table
+from zetcd.core.mvcc.backend import ReadTable, ReadTransaction, Table
+from zetcd.core.mvcc.compression import decompress_record
 from zetcd.core.mvcc.index_key import index_key
-from zetcd.core.mvcc.record import key_of, unpack_header
+from zetcd.core.mvcc.record import FLAGS_AT, key_of
 from zetcd.core.mvcc.revision import TOMBSTONE, entry_bound, pack_key, record_key_of
 from zetcd.core.mvcc.state import load_state
 from zetcd.errors import InvalidArgument
 from zetcd.messages.codec import encode
 from zetcd.messages.raft import History, HistoryOrigin, HistoryState
 from zetcd.offline.check.member_lock import MemberPaths
+from zetcd.offline.job_thread import JobThread, batches_of
 from zetcd.offline.owner import as_owner_of
 from zetcd.offline.rebuild import no_log
 from zetcd.runtime.files.durable import OSFileSystem
 from zetcd.runtime.files.history_file import HISTORY_NAME, read_history_file, write_history_state
 from zetcd.runtime.files.log_storage import LogStorage
 from zetcd.runtime.files.runtime_directory import DataDirectory
-from zetcd.telemetry.progress import Progress, no_progress
+from zetcd.runtime.lmdb.table import Pair
 
 
-def content_digest(transaction: ReadTransaction, progress: Progress = no_progress) -> bytes:
-    """Return a SHA-256 digest of a store's revision, live keys, leases and users.
+class HistoryDigest:
+    """A SHA-256 digest of a store's revision, live keys, leases and users.
 
     Compaction progress and remaining TTLs are excluded from the digest because they vary between members of the same
-    etcd cluster.
+    etcd cluster. Every release must compute the same digest, or members that they restored would reject each other.
     """
-    revision = load_state(transaction).current_revision
-    auth = AuthTables(transaction)
-    leases = sorted(lease.id for lease in load_leases(transaction))
-    digest = hashlib.sha256(encode((revision, leases, auth.state().is_enabled, users_digest(auth))))
-    if load_record(transaction).is_standby:
-        # Members restored with --standby must not form a cluster with members restored without it.
-        digest.update(b"standby")
-    index, bound = transaction.table(Table.INDEX), entry_bound(revision)
-    changes = transaction.table(Table.REV).scan(pack_key(0, 0), pack_key(revision + 1, 0))
-    total = index.count()
-    for done, (record_key, record) in enumerate(changes):
-        if not done % 1_000:
-            progress("hashing the keys", done, total)
-        if not unpack_header(record)[3] & TOMBSTONE:
-            newest = index.seek_value(index_key(key_of(record)), bound)
-            if newest is not None and record_key_of(newest) == record_key:
-                digest.update(encode((record_key, record)))
-    return digest.digest()
+
+    def __init__(self, transaction: ReadTransaction, thread: JobThread[None]) -> None:
+        """Hash everything except the records, which the caller must pass to `add` in order."""
+        revision = load_state(transaction).current_revision
+        self._thread, self._bound = thread, entry_bound(revision)
+        auth = AuthTables(transaction)
+        leases = sorted(lease.id for lease in load_leases(transaction))
+        head = (revision, leases, auth.state().is_enabled, users_digest(auth))
+        self._hash = hashlib.sha256(encode(head))
+        if load_record(transaction).is_standby:
+            # Members restored with --standby must not form a cluster with members restored without it.
+            self._hash.update(b"standby")
+
+    def add(self, transaction: ReadTransaction, rows: Iterable[Pair]) -> None:
+        """Hash the live records among ``rows``, which may be compressed."""
+        for batch in batches_of(self._live(transaction.table(Table.INDEX), rows)):
+            self._thread.give(partial(self._hash.update, b"".join(map(encode, batch))))
+
+    def _live(self, index: ReadTable, rows: Iterable[Pair]) -> Iterator[Pair]:
+        for record_key, stored in rows:
+            if (record := decompress_record(stored)) is None:
+                raise index.damaged(f"table rev: row {record_key.hex()} cannot be decompressed")
+            if not record[FLAGS_AT] & TOMBSTONE:
+                newest = index.seek_value(index_key(key_of(record)), self._bound)
+                if newest is not None and record_key_of(newest) == record_key:
+                    yield record_key, record
+
+    def digest(self) -> bytes:
+        self._thread.collect()
+        return self._hash.digest()
+
+
+def content_digest(transaction: ReadTransaction) -> bytes:
+    """Return the `HistoryDigest` of a store."""
+    with closing(JobThread[None]()) as thread:
+        digest = HistoryDigest(transaction, thread)
+        digest.add(transaction, transaction.table(Table.REV).scan(pack_key(0, 0), None))
+        return digest.digest()
 
 
 def restored_history(origin: HistoryOrigin, digest: bytes, parent: int) -> HistoryState:

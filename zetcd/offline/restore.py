@@ -9,19 +9,27 @@ from __future__ import annotations
 import shutil
 from collections.abc import Callable
 from contextlib import closing, suppress
+from functools import partial
+from itertools import chain
 from pathlib import Path
 from typing import Final
 
 from msgspec.structs import replace
 
+from zetcd.common.go_text import size_text
 from zetcd.common.keys.encryption import keys_of_environment
 from zetcd.config import Config
+from zetcd.config.sections import MIB
+from zetcd.config.tree import QUOTA_BYTES_DEFAULT
 from zetcd.core.apply import Identity, initialise
 from zetcd.core.apply.tables import make_standby, mark_schema, save_encryption_keys
+from zetcd.core.checkpoint.checkpoint_format import CheckpointInfo
 from zetcd.core.etcd_snapshot import Import, ImportOptions
 from zetcd.core.etcd_snapshot.bolt import BoltReader
+from zetcd.core.etcd_snapshot.importing import Rows
 from zetcd.core.etcd_snapshot.members import member_ids_of
-from zetcd.core.mvcc.state import StoreState, load_state, save_state
+from zetcd.core.mvcc.compression import compress_records
+from zetcd.core.mvcc.state import save_state
 from zetcd.errors import DataDirMismatch, InvalidArgument
 from zetcd.messages.cluster import Member
 from zetcd.messages.raft import (
@@ -32,7 +40,8 @@ from zetcd.messages.raft import (
     SnapshotMetadata,
 )
 from zetcd.messages.storage import StorageAppend
-from zetcd.offline.new_history import content_digest, restored_history
+from zetcd.offline.job_thread import JobThread, batches_of
+from zetcd.offline.new_history import HistoryDigest, content_digest, restored_history
 from zetcd.runtime.files.checkpoints import CheckpointFiles
 from zetcd.runtime.files.durable import OSFileSystem
 from zetcd.runtime.files.given_directories import prepare_directory
@@ -42,6 +51,8 @@ from zetcd.runtime.files.runtime_directory import UNFINISHED_NAME
 from zetcd.runtime.files.stamps import MemberDirectories, stamp_new
 from zetcd.runtime.lmdb.backend import LmdbBackend
 from zetcd.runtime.lmdb.checkpoint import LmdbSource
+from zetcd.runtime.lmdb.encoded_table import SMALL_BYTES_MAX
+from zetcd.runtime.lmdb.table import Pair
 from zetcd.telemetry.progress import Progress, no_progress
 
 #: Entries that exist in the root directory of a file system even when it is empty.
@@ -54,8 +65,8 @@ def restore(
     options: ImportOptions,
     origin: HistoryOrigin = HistoryOrigin.RESTORED,
     progress: Progress = no_progress,
-) -> StoreState:
-    """Populate a member's directories from a snapshot file and return the state of the restored store.
+) -> CheckpointInfo:
+    """Populate a member's directories from a snapshot file and return the description of its checkpoint.
 
     Raises:
         DataDirMismatch: one of the member's directories is unusable or not empty.
@@ -71,7 +82,7 @@ def restore(
 
 def restore_standby(
     config: Config, reader: BoltReader, progress: Progress = no_progress
-) -> StoreState:
+) -> CheckpointInfo:
     """Restore a snapshot for a standby member that will replicate from the snapshot's source cluster.
 
     This function can also raise the same exceptions as `restore`.
@@ -102,8 +113,8 @@ def make_member(
     parent: int = 0,
     *,
     progress: Progress = no_progress,
-) -> StoreState:
-    """Create the data files for a member of a new cluster and return the state of its store.
+) -> CheckpointInfo:
+    """Create the data files for a member of a new cluster and return the description of its checkpoint.
 
     Args:
         config: the member's configuration.
@@ -129,9 +140,13 @@ def make_member(
         unfinished.touch()
         files.sync_directory(str(data_dir))
         tables = data_dir / "tables"
-        state = _make(config, tables, fill, (origin, parent), progress)
+        tables.mkdir(mode=0o700)
+        with closing(fill(tables)) as backend:
+            info, digest = _checkpoint(config, backend, progress)
+        revision = info.description.revision
+        _log(config, info.snapshot, revision, restored_history(origin, digest, parent))
         shutil.rmtree(tables)
-        how = f"{origin.name.lower()} at revision {state.current_revision},"
+        how = f"{origin.name.lower()} at revision {revision},"
         stamp_new(MemberDirectories(data_dir, wal_dir), how)
         unfinished.unlink()
         files.sync_directory(str(data_dir))
@@ -140,7 +155,7 @@ def make_member(
         for directory in (wal_dir, data_dir):
             _clear(directory, is_made=directory in made)
         raise
-    return state
+    return info
 
 
 def _check_empty(path: Path, key: str) -> None:
@@ -158,24 +173,6 @@ def _clear(directory: Path, *, is_made: bool) -> None:
                 each.unlink()
         if is_made:
             directory.rmdir()
-
-
-def _make(
-    config: Config,
-    tables: Path,
-    fill: Callable[[Path], LmdbBackend],
-    lineage: tuple[HistoryOrigin, int],
-    progress: Progress,
-) -> StoreState:
-    origin, parent = lineage
-    tables.mkdir(mode=0o700)
-    with closing(fill(tables)) as backend:
-        with backend.read() as transaction:
-            state = load_state(transaction)
-            history = restored_history(origin, content_digest(transaction, progress), parent)
-        snapshot = _checkpoint(config, tables.parent, backend, progress)
-    _log(config, snapshot, state.current_revision, history)
-    return state
 
 
 def initial_members_of(config: Config) -> tuple[Member, ...]:
@@ -216,8 +213,10 @@ def _import_snapshot(
             if keys is not None:
                 save_encryption_keys(transaction, (keys.current,))
         importing = Import(reader, backend, options)
-        while (state := importing.step()) is None:
-            progress("importing the records", importing.done_bytes, reader.data_bytes)
+        with closing(JobThread[list[Pair]]()) as thread:
+            importing.compress = partial(_compressed, thread) if thread.has_thread else iter
+            while (state := importing.step()) is None:
+                progress("importing the records", importing.done_bytes, reader.data_bytes)
         state.consistent_index = restored_index(founders)
         state.applied_term = BOOTSTRAP_TERM
         with backend.write() as transaction:
@@ -231,19 +230,45 @@ def _import_snapshot(
     return backend
 
 
+def _compressed(thread: JobThread[list[Pair]], rows: Rows) -> Rows:
+    """Compress the records as the store would, while the caller stores the earlier ones."""
+    for batch in batches_of(rows):
+        yield from chain(*thread.give(partial(compress_records, batch, SMALL_BYTES_MAX)))
+    yield from chain(*thread.collect())
+
+
 def _map_bytes(config: Config, reader: BoltReader) -> int:
     """Return an LMDB map size with extra room for the key index, which etcd keeps in memory instead of on disk."""
     return max(config.map_bytes(), 4 * reader.data_bytes)
 
 
 def _checkpoint(
-    config: Config, work: Path, backend: LmdbBackend, progress: Progress
-) -> SnapshotMetadata:
-    """Create the member's initial checkpoint."""
-    files = CheckpointFiles(OSFileSystem(), str(work / "member" / "snap"), config.cluster_id())
+    config: Config, backend: LmdbBackend, progress: Progress
+) -> tuple[CheckpointInfo, bytes]:
+    """Create the member's initial checkpoint, and compute the history's digest in the same pass."""
+    (member := Path(config.data_dir, "member")).mkdir(mode=0o700)
+    files = CheckpointFiles(OSFileSystem(), str(member / "snap"), config.cluster_id())
     files.progress = progress
-    (work / "member").mkdir(mode=0o700)
-    return files.make(LmdbSource(backend, map_bytes=config.map_bytes())).snapshot
+    with closing(JobThread[None]()) as thread, backend.read() as transaction:
+        digest = HistoryDigest(transaction, thread)
+        info = files.make(LmdbSource(backend, map_bytes=config.map_bytes()), observe=digest.add)
+        # A store from an old archive gets a copy of its pages, which shows the observer no records.
+        return info, digest.digest() if info.description.content else content_digest(transaction)
+
+
+def size_note(store_bytes: int, file_bytes: int, quota: int | None = None) -> str:
+    """State a restored store's size, and any doubt about the quota, which is None if unknown and 0 if disabled."""
+    text = f"the restored store takes {size_text(store_bytes)} of the quota"
+    # A quarter stays free, so that the member does not start with a warning.
+    needed = (store_bytes * 4 // 3 // MIB + 1) * MIB
+    limit, source = (QUOTA_BYTES_DEFAULT, " by default") if quota is None else (quota, "")
+    has_grown = quota is None and store_bytes > file_bytes and needed > MIB
+    if not (has_grown or 0 < limit < needed):
+        return text
+    return (
+        f"{text}, and the file takes {size_text(file_bytes)}. If your quota is below {needed} bytes, raise "
+        f"quota-backend-bytes on every member, or writes may fail with NOSPACE. The quota is {limit} bytes{source}"
+    )
 
 
 def _log(config: Config, snapshot: SnapshotMetadata, revision: int, history: HistoryState) -> None:

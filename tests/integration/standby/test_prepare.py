@@ -71,6 +71,7 @@ class Machine:
         code, said = typed(*ZETCD, *command)
         print(said)
         assert code == 0, said
+        assert ("seeded at" in said) == ("of the quota" in said)
         *services, then = commands(said)
         if not any("supervise" in each for each in services):
             return said

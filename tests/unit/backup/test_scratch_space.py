@@ -22,7 +22,6 @@ from zetcd.errors import ExitCode
 from zetcd.messages.kv import CompactionRequest, PutRequest
 from zetcd.offline.new_history import content_digest
 from zetcd.offline.temporary_store import finish_compaction
-from zetcd.telemetry.progress import no_progress
 
 ROUNDS, KEYS, VALUE_BYTES = 40, 8, 16_000
 WRITTEN_BYTES = ROUNDS * KEYS * VALUE_BYTES
@@ -80,7 +79,7 @@ def test_compacting_along_the_way_restores_the_same_store(tmp_path: Path) -> Non
             replay.backend.read() as tables,
         ):
             rows = list(tables.table(Table.REV).scan(b"", None))
-            found.append((replay.state, rows, content_digest(tables, no_progress)))
+            found.append((replay.state, rows, content_digest(tables)))
     assert found[0] == found[1]
 
 

@@ -6,7 +6,8 @@ import fcntl
 import hashlib
 import os
 from collections.abc import Iterator
-from contextlib import contextmanager
+from contextlib import closing, contextmanager
+from functools import partial
 from pathlib import Path
 from typing import Final
 
@@ -15,10 +16,11 @@ from zetcd.config.loading import contains_log
 from zetcd.core.etcd_snapshot.bolt import BoltReader
 from zetcd.core.etcd_snapshot.buckets import DIGEST_BYTES, SECTOR_BYTES
 from zetcd.errors import CorruptSnapshot
+from zetcd.offline.job_thread import JobThread
 from zetcd.runtime.files.etcd_files import has_etcd_store
 from zetcd.telemetry.progress import Progress, no_progress
 
-_CHUNK_BYTES: Final = 4 * 1024 * 1024
+_CHUNK_BYTES: Final = 1024 * 1024
 _EXPORT: Final = "to create a snapshot file from a stopped member, run: zetcdutl export --data-dir DIRECTORY FILE"
 _RESTORE: Final = "to restore from an archive, run: zetcd backup restore --from ARCHIVE"
 #: zetcd file types that users may mistake for snapshots. Each entry contains the offset of the magic number (negative
@@ -47,7 +49,8 @@ def open_snapshot(
 
     Args:
         path: The path of the snapshot file.
-        verifies: Whether to read the entire file and verify its digest, if present.
+        verifies: Whether to read the entire file and verify its digest, if present. This may run beside the ``with``
+            block, which must call `BoltReader.confirm` before it makes anything final.
         needs_digest: Whether to reject a file that has no digest.
         is_looked_up: Whether to stat the file before opening it, as some etcdutl commands do. If true, a missing file
             is reported as a ``stat`` error rather than an ``open`` error.
@@ -70,9 +73,17 @@ def open_snapshot(
                 "truncated (use --skip-hash-check if it was copied)"
             )
         data_bytes = size - DIGEST_BYTES if has_digest else size
-        if verifies and has_digest:
-            _verify(descriptor, path, data_bytes, progress)
-        yield BoltReader(lambda count, offset: os.pread(descriptor, count, offset), data_bytes)
+        with closing(JobThread[None]()) as thread:
+            if verifies and has_digest:
+                thread.give(partial(_verify, descriptor, path, data_bytes, progress))
+            try:
+                reader = BoltReader(partial(os.pread, descriptor), data_bytes)
+                reader.confirm = thread.collect
+                yield reader
+            except Exception:
+                thread.collect()  # A wrong digest explains any other error.
+                raise
+            thread.collect()
     finally:
         os.close(descriptor)
 

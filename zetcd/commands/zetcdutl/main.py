@@ -41,7 +41,7 @@ from zetcd.offline.etcd_source import (
 from zetcd.offline.lone_member import force_single_member
 from zetcd.offline.new_history import dismiss
 from zetcd.offline.owner import give_to_owner_of, outermost_new
-from zetcd.offline.restore import restore, restore_standby
+from zetcd.offline.restore import restore, restore_standby, size_note
 from zetcd.offline.stopped import defragment, export
 from zetcd.runtime.files.etcd_files import record_import
 
@@ -336,23 +336,24 @@ def _restore(
         ) as reader,
     ):
         if is_standby:
-            state = restore_standby(config, reader, bars.record)
+            info = restore_standby(config, reader, bars.record)
             note = (
                 "the member was restored as a standby, and will replicate its source cluster as long as the "
                 "replicator (zetcd standby run) is running"
             )
         else:
-            state = restore(config, reader, options, origin, bars.record)
+            info = restore(config, reader, options, origin, bars.record)
             if not needs_digest:
                 note = missing_members(reader, config)
     if origin is HistoryOrigin.IMPORTED:
         record_import(Path(config.data_dir))
+    _print_note(size_note(info.store_bytes, reader.data_bytes))
     if note:
         _print_note(note)
     warn_if_outside_volume(Path(config.data_dir))
     sys.stdout.write(
         f"Restored {file} into {config.data_dir}: member {config.member_id():x} of cluster "
-        f"{config.cluster_id():x}, revision {state.current_revision}\n{start_instructions(config)}"
+        f"{config.cluster_id():x}, revision {info.description.revision}\n{start_instructions(config)}"
     )
 
 

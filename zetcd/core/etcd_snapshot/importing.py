@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from collections.abc import Iterator
+from collections.abc import Callable, Iterator
 from dataclasses import dataclass
 from itertools import islice
 from typing import Final
@@ -17,17 +17,11 @@ from zetcd.core.etcd_snapshot.protobuf import StoredKeyValue, decode_key_value, 
 from zetcd.core.etcd_snapshot.users import import_users
 from zetcd.core.lease import Lease
 from zetcd.core.mvcc.backend import Backend, Table, WriteTransaction
-from zetcd.core.mvcc.index_key import index_key
+from zetcd.core.mvcc.compression import head_of
+from zetcd.core.mvcc.history import index_pair
 from zetcd.core.mvcc.lease_key import pack_lease
 from zetcd.core.mvcc.record import lease_of, pack_header
-from zetcd.core.mvcc.revision import (
-    ENTRY_FLAGS,
-    HAS_LEASE,
-    TOMBSTONE,
-    entry_of,
-    pack_key,
-    record_key_of,
-)
+from zetcd.core.mvcc.revision import ENTRY_FLAGS, HAS_LEASE, TOMBSTONE, pack_key, record_key_of
 from zetcd.core.mvcc.state import StoreState
 from zetcd.errors import CorruptSnapshot, InvalidArgument
 
@@ -35,6 +29,8 @@ from zetcd.errors import CorruptSnapshot, InvalidArgument
 STEP_RECORDS: Final = 2_000
 _STORAGE_VERSION_MAX: Final = (3, 7)
 _REVISION_MAX: Final = 2**63 - 1
+#: A stream of record keys and records.
+Rows = Iterator[tuple[bytes, bytes]]
 
 
 @dataclass(frozen=True, slots=True)
@@ -64,6 +60,40 @@ def _check_version(reader: BoltReader) -> None:
         )
 
 
+def _record_of(revision: BucketRevision, kv: StoredKeyValue) -> bytes:
+    if revision.is_tombstone:
+        return pack_header(0, 0, 0, TOMBSTONE, len(kv.key)) + kv.key
+    main, is_version = revision.main, 0 < kv.version <= _REVISION_MAX
+    if kv.mod_revision != main or not 0 < kv.create_revision <= main or not is_version:
+        raise CorruptSnapshot(
+            f"the record stored at revision {main} is inconsistent (its mod revision is {kv.mod_revision})"
+        )
+    # As in etcd, a key whose lease no longer exists keeps its lease id and never expires.
+    flags = HAS_LEASE if kv.lease else 0
+    header = pack_header(kv.create_revision, kv.version, kv.lease, flags, len(kv.key))
+    return header + kv.key + kv.value
+
+
+def _add(transaction: WriteTransaction, rows: Rows) -> int:
+    """Store records and their index entries, update the keys' lease attachments, and return the number of records."""
+    lease_keys = transaction.table(Table.LEASE_KEYS)
+    index, rev = transaction.table(Table.INDEX), transaction.table(Table.REV)
+    count = 0
+    for record_key, record in rows:
+        place, entry = index_pair(record_key, record)
+        before = index.find(place)
+        if before is not None and before[ENTRY_FLAGS] & HAS_LEASE:
+            former = rev.get(record_key_of(before))
+            assert former is not None, "an index entry refers to a missing record"
+            lease_keys.discard(pack_lease(lease_of(former)), place)
+        rev.append(record_key, record)
+        index.add(place, entry)
+        if entry[ENTRY_FLAGS] & HAS_LEASE:
+            lease_keys.add(pack_lease(lease_of(head_of(record))), place)
+        count += 1
+    return count
+
+
 class Import:
     """Imports a file into empty tables incrementally. Call `step` until it returns the store's state.
 
@@ -81,6 +111,8 @@ class Import:
         self._reader = reader
         self._backend = backend
         self._options = options
+        #: A filter that may compress the records before the store would. Set it before the first step.
+        self.compress: Callable[[Rows], Rows] = iter
         self._last = BucketRevision(0, 0)
         #: The total size of the records that have been imported.
         self.done_bytes = 0
@@ -104,54 +136,23 @@ class Import:
                 )
             import_users(self._reader, transaction)
         yield None
-        records = self._reader.bucket(buckets.KEY)
+        rows = self.compress(self._rows())
         is_last = False
         while not is_last:
             with self._backend.write() as transaction:
-                count = 0
-                for key, value in islice(records, STEP_RECORDS):
-                    self._add(transaction, decode_revision(key), decode_key_value(value))
-                    count += 1
-                    self.done_bytes += len(value)
-            is_last = count < STEP_RECORDS
+                is_last = _add(transaction, islice(rows, STEP_RECORDS)) < STEP_RECORDS
             yield None
+        self._reader.confirm()
         yield self._state()
 
-    def _add(
-        self, transaction: WriteTransaction, revision: BucketRevision, kv: StoredKeyValue
-    ) -> None:
-        """Import a record and its index entry, and update the key's lease attachment."""
-        main, sub, is_tombstone = revision
-        if not kv.key:
-            # etcdutl leaves this placeholder record when it bumps the revision.
-            self._last = revision
-            return
-        if not is_tombstone and (
-            kv.mod_revision != main
-            or not 0 < kv.create_revision <= main
-            or not 0 < kv.version <= _REVISION_MAX
-        ):
-            raise CorruptSnapshot(
-                f"the record stored at revision {main} is inconsistent (its mod revision is {kv.mod_revision})"
-            )
-        self._last = revision
-        place = index_key(kv.key)
-        lease_keys = transaction.table(Table.LEASE_KEYS)
-        index, rev = transaction.table(Table.INDEX), transaction.table(Table.REV)
-        before = index.find(place)
-        if before is not None and before[ENTRY_FLAGS] & HAS_LEASE:
-            record = rev.get(record_key_of(before))
-            assert record is not None, "an index entry refers to a missing record"
-            lease_keys.discard(pack_lease(lease_of(record)), place)
-        # As in etcd, a key whose lease no longer exists keeps its lease id and never expires.
-        lease = 0 if is_tombstone else kv.lease
-        flags = TOMBSTONE if is_tombstone else HAS_LEASE if lease else 0
-        create_revision, version = (0, 0) if is_tombstone else (kv.create_revision, kv.version)
-        header = pack_header(create_revision, version, lease, flags, len(kv.key))
-        rev.append(pack_key(main, sub), header + kv.key + (b"" if is_tombstone else kv.value))
-        index.add(place, entry_of(main, sub, create_revision, version, flags))
-        if lease:
-            lease_keys.add(pack_lease(lease), place)
+    def _rows(self) -> Rows:
+        for key, value in self._reader.bucket(buckets.KEY):
+            self._last = revision = decode_revision(key)
+            kv = decode_key_value(value)
+            self.done_bytes += len(value)
+            # etcdutl leaves a placeholder record without a key when it bumps the revision.
+            if kv.key:
+                yield pack_key(revision.main, revision.sub), _record_of(revision, kv)
 
     def _state(self) -> StoreState:
         """Return the state of the imported store. The caller must fill in the log indices."""

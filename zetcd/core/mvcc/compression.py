@@ -28,7 +28,8 @@ RATIO_MAX: Final = 16
 
 _PREFIX: Final = struct.Struct(">BI")
 _PREFIX_BYTES: Final = _PREFIX.size
-_COMPRESSOR: Final = zstandard.ZstdCompressor(level=1)
+_LEVEL: Final = 1
+_COMPRESSOR: Final = zstandard.ZstdCompressor(level=_LEVEL)
 _DECOMPRESSOR: Final = zstandard.ZstdDecompressor()
 
 
@@ -46,7 +47,27 @@ def compress_record(record: bytes) -> bytes:
     if is_compressed(record):
         return record
     at: int = HEADER_BYTES + unpack_header(record)[4]
-    frame = compress(_COMPRESSOR, record[at:])
+    return _with_frame(record, at, compress(_COMPRESSOR, record[at:]))
+
+
+def compress_records(rows: list[tuple[bytes, bytes]], small_max: int) -> list[tuple[bytes, bytes]]:
+    """Like `compress_record` for each record over ``small_max`` bytes, but thread-safe and mostly without the GIL."""
+    large = [at for at, row in enumerate(rows) if len(row[1]) > small_max]
+    starts: list[int] = [HEADER_BYTES + unpack_header(rows[at][1])[4] for at in large]
+    values = [rows[at][1][starts[n] :] for n, at in enumerate(large)]
+    if not any(values) or "multi_compress_to_buffer" not in zstandard.backend_features:
+        return rows
+    try:
+        frames = zstandard.ZstdCompressor(level=_LEVEL).multi_compress_to_buffer([*values])
+    except zstandard.ZstdError as error:
+        raise_if_out_of_memory(error)
+        raise
+    for n, at in enumerate(large):
+        rows[at] = rows[at][0], _with_frame(rows[at][1], starts[n], frames[n].tobytes())
+    return rows
+
+
+def _with_frame(record: bytes, at: int, frame: bytes) -> bytes:
     if 8 * (at + len(frame)) > 7 * len(record) or len(record) - at > RATIO_MAX * len(frame):
         return record
     return _PREFIX.pack(COMPRESSED, google_crc32c.value(record)) + record[:at] + frame

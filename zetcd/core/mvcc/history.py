@@ -12,6 +12,7 @@ To avoid propagating damaged data, the reader checks each record against its ind
 from __future__ import annotations
 
 import struct
+from collections.abc import Callable
 from typing import Final
 
 from zetcd.core.mvcc.backend import ReadTransaction, Table
@@ -25,6 +26,8 @@ from zetcd.errors import Compacted
 #: Overhead added to the size of each record, so that a slice of small records takes no longer than a slice of large
 #: ones.
 _RECORD_COST_BYTES: Final = 512
+#: A callback that receives each batch of records, along with the transaction that it was read in.
+Observer = Callable[[ReadTransaction, list[tuple[bytes, bytes]]], None]
 
 
 def index_pair(record_key: bytes, record: bytes) -> tuple[bytes, bytes]:
@@ -62,6 +65,7 @@ class HistoryReader:
         #: Whether this reader is blocking a newer compaction.
         self.delays_compaction = False
         self.is_done = False
+        self.observe: Observer | None = None
         self._last = b""
         self._stop = pack_key(state.current_revision + 1, 0)
         #: The number of records before ``_counted_stop`` that have not been read yet.
@@ -114,6 +118,8 @@ class HistoryReader:
         if self.is_done and self._unread_count:
             raise rev.damaged(f"the record count is off by {abs(self._unread_count)}")
         _check_index(transaction, records)
+        if self.observe is not None:
+            self.observe(transaction, records)
         return records
 
     def _is_readable(self, now: StoreState) -> bool:

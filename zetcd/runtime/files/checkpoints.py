@@ -35,7 +35,7 @@ from zetcd.core.checkpoint.checkpoint_format import (
     name_of,
     parse_name,
 )
-from zetcd.core.mvcc.history import HistoryReader
+from zetcd.core.mvcc.history import HistoryReader, Observer
 from zetcd.errors import CorruptCheckpoint, DiskFailed
 from zetcd.runtime.files.checkpoint_tables import (
     CheckpointSource,
@@ -342,10 +342,14 @@ class CheckpointFiles:
         self.discard_draft()
         return CheckpointDraft(self, source, is_written=is_written, has_pages=has_pages)
 
-    def make(self, source: CheckpointSource, *, has_pages: bool = False) -> CheckpointInfo:
+    def make(
+        self, source: CheckpointSource, *, has_pages: bool = False, observe: Observer | None = None
+    ) -> CheckpointInfo:
         """Create a checkpoint in a single call, for use by offline tools. The directory is created if necessary."""
         self.prepare()
         draft = self.begin(source, is_written=False, has_pages=has_pages)
+        if draft.history is not None:
+            draft.history.observe = observe
         while (info := draft.step()) is None:
             if (history := draft.history) is not None:
                 self.progress("writing a checkpoint", *history.progress)

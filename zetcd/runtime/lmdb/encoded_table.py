@@ -54,7 +54,7 @@ _PART_SUFFIXES: Final = tuple([bytes([number + 1]) for number in range(PARTS_MAX
 _RECORD_KEY_BYTES: Final = 16
 #: The size of the largest record that is stored uncompressed. It can still share a 4 KiB page after encryption. The
 #: limit is the same for larger pages, so that the same data takes a similar share of the quota on every member.
-_SMALL_BYTES_MAX: Final = SHARED_BYTES_MIN - OVERHEAD_BYTES - CHECKSUM_BYTES
+SMALL_BYTES_MAX: Final = SHARED_BYTES_MIN - OVERHEAD_BYTES - CHECKSUM_BYTES
 #: Cache these enum members, because every transaction uses them and enum lookups are slow.
 _META: Final = Table.META
 _REV: Final = Table.REV
@@ -357,13 +357,13 @@ class _History(EncodedTable):
         self._write(self._writable.put, key, value)
 
     def _append(self, key: bytes, value: bytes) -> None:
-        if len(value) <= _SMALL_BYTES_MAX:
+        if len(value) <= SMALL_BYTES_MAX:
             self._writable.append(key, self._encode_value(key, value))
         else:
             self._write(self._writable.append, key, value)
 
     def _write(self, write: Callable[[bytes, bytes], None], key: bytes, value: bytes) -> None:
-        is_large = len(value) > _SMALL_BYTES_MAX
+        is_large = len(value) > SMALL_BYTES_MAX
         stored = self._encode_value(key, compress_record(value) if is_large else value)
         if len(stored) <= SHARED_BYTES_MAX or len(key) != _RECORD_KEY_BYTES:
             write(key, stored)

@@ -16,11 +16,13 @@ T = TypeVar("T")
 _WORKERS_MAX: Final = 8
 
 
-def usable_cores(cgroups: str = "/sys/fs/cgroup", own: str = "/proc/self/cgroup") -> int:
+def usable_cores(
+    cgroups: str = "/sys/fs/cgroup", own: str = "/proc/self/cgroup", *, reserved: int = 1
+) -> int:
     """Return the number of CPU cores that worker threads may use.
 
-    If there is a CPU quota, one core is held in reserve, because exhausting the quota would throttle the raft actor as
-    well.
+    If there is a CPU quota, ``reserved`` cores are left unused, because exhausting the quota would throttle the raft
+    actor as well.
     """
     cores = min(len(os.sched_getaffinity(0)), _WORKERS_MAX)
     lines = _text(Path(own)).splitlines()
@@ -29,7 +31,7 @@ def usable_cores(cgroups: str = "/sys/fs/cgroup", own: str = "/proc/self/cgroup"
     quotas.append([_text(Path(cgroups, f"cpu/cpu.cfs_{each}_us")) for each in ("quota", "period")])
     for quota in quotas:
         if len(quota) == 2 and all(each.isdigit() for each in quota):
-            cores = min(cores, int(quota[0]) // int(quota[1]) - 1)
+            cores = min(cores, int(quota[0]) // int(quota[1]) - reserved)
     return max(1, cores)
 
 

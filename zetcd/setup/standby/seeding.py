@@ -10,7 +10,7 @@ from typing import Final
 from zetcd.config import Config
 from zetcd.config.sections import MIB
 from zetcd.errors import CorruptSnapshot
-from zetcd.offline.restore import restore_standby
+from zetcd.offline.restore import restore_standby, size_note
 from zetcd.setup.report import SetupError, print_line
 from zetcd.standby.mirror import download_snapshot
 from zetcd.standby.source import SourceClient
@@ -36,5 +36,6 @@ def seed(source: SourceClient, config: Config, seconds: float) -> None:
         except CorruptSnapshot as error:
             raise SetupError(f"{error.detail}; run this command again") from None
         print_line(f"  import the snapshot ({snapshot.data_bytes / MIB:,.1f} MiB)")
-        state = restore_standby(config, snapshot)
-    print_line(f"  seeded at revision {state.current_revision}")
+        info = restore_standby(config, snapshot)
+    print_line(f"  seeded at revision {info.description.revision}")
+    print_line(f"  {size_note(info.store_bytes, snapshot.data_bytes, config.quota_bytes() or 0)}")

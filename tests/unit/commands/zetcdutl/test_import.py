@@ -51,7 +51,7 @@ def test_the_advice_recovers_every_write(capsys) -> None:
     assert run(["import", "recovered", "--data-dir", "new"]) == 0
     out, err = capsys.readouterr()
     assert f"revision {1 + KILLED_WRITES}\n" in out
-    assert err.count("Note:") - err.count("chown") == err.count("are stale") == 1
+    assert err.count("Note:") - err.count("chown") == 2 * err.count("are stale") == 2
 
 
 @pytest.mark.usefixtures("etcd")
@@ -100,7 +100,7 @@ def test_the_printed_commands_make_one_cluster_from_kubeadms_flags(etcd: Path, c
     made = re.findall(r"member (\w+) of cluster (\w+), revision 2", out)
     assert len({member for member, _ in made}) == 3
     assert len({cluster for _, cluster in made}) == 1
-    assert err.count("Note:") - err.count("chown") == err.count("are stale") == 3
+    assert err.count("Note:") - err.count("chown") == 2 * err.count("are stale") == 6
 
 
 def printed_clusters(directory, settings):

@@ -10,6 +10,7 @@ import zstandard
 from zetcd.core.mvcc.compression import (
     RATIO_MAX,
     compress_record,
+    compress_records,
     decompress_record,
     head_of,
     plain_checksum,
@@ -77,3 +78,15 @@ def test_a_failed_allocation_in_zstd_is_a_lack_of_memory():
     command = ["env", "MALLOC_MMAP_THRESHOLD_=16384", sys.executable, "-c", SHORTAGE]
     done = subprocess.run(command, capture_output=True, text=True, check=False)
     assert (done.returncode, done.stderr) == (0, "")
+
+
+@pytest.mark.parametrize("has_batches", [True, False])
+def test_a_batch_is_compressed_like_each_of_its_large_records(monkeypatch, has_batches):
+    if not has_batches:
+        monkeypatch.setattr(zstandard, "backend_features", set())
+    bare = pack_header(2, 1, 0, 0, 3_000) + b"k" * 3_000
+    records = [RECORD, RECORD[:1_500], bare, HEAD + Random(1).randbytes(3_000), HEAD + bytes(9_000)]
+    rows = [(b"%d" % number, each) for number, each in enumerate(records)]
+    first = compress_record(RECORD) if has_batches else RECORD
+    assert compress_records(rows.copy(), 1_500) == [(b"0", first), *rows[1:]]
+    assert compress_records([(b"0", bare)], 1_500) == [(b"0", bare)]

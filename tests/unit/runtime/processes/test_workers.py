@@ -24,3 +24,5 @@ def test_a_quota_of_a_parent_group_leaves_one_core_free(tmp_path, monkeypatch, q
     (tmp_path / "slice" / "cpu.max").write_text(f"{quota} 100000\n")
     (tmp_path / "own").write_text("0::/slice/unit\n")
     assert usable_cores(str(tmp_path), str(tmp_path / "own")) == cores
+    unreserved = usable_cores(str(tmp_path), str(tmp_path / "own"), reserved=0)
+    assert unreserved == (4 if cores == 3 else cores)

@@ -46,6 +46,8 @@ class BoltReader:
 
     def __init__(self, pread: Callable[[int, int], bytes], size: int) -> None:
         """Create a reader for a file of ``size`` bytes that is accessed through ``pread(size, offset)``."""
+        #: Waits for a check of the file's digest that is still running, and raises its error.
+        self.confirm: Callable[[], object] = lambda: None
         self._pread = pread
         self._size = size
         self.meta = self._find_meta()
