@@ -15,12 +15,6 @@ _SYNCS_PER_PAUSE: Final = 5
 PAUSE_SECONDS_MAX: Final = 0.5
 #: Limits how fast the pause shrinks from one period to the next, because the pause itself makes syncs faster.
 _DECAY: Final = 0.8
-#: A disk is slow if its syncs take longer than this latency plus their bytes at this rate, or longer than the maximum.
-_FAST_SECONDS: Final = 0.001
-_FAST_BYTES_PER_SECOND: Final = 20_000_000
-_FAST_SECONDS_MAX: Final = 0.008
-#: Limits `DiskPressure.slowness`, so that a disk counts as fast ten periods after a stall.
-_SLOWNESS_MAX: Final = 8.0
 
 
 class DiskPressure:
@@ -28,22 +22,17 @@ class DiskPressure:
 
     def __init__(self) -> None:
         self.pause_seconds = 0.0
-        #: The duration of recent syncs, relative to the longest that a fast disk would take for them.
-        self.slowness = 0.0
-        self._seconds = self._fast_seconds = 0.0
+        self._seconds = 0.0
         self._count = 0
 
-    def record_sync(self, seconds: float, size: int = 0) -> None:
-        """Record the duration of one log sync of ``size`` bytes."""
-        self._fast_seconds += min(_FAST_SECONDS_MAX, _FAST_SECONDS + size / _FAST_BYTES_PER_SECOND)
+    def record_sync(self, seconds: float) -> None:
+        """Record the duration of one log sync."""
         self._seconds += seconds
         self._count += 1
 
     def end_period(self) -> None:
-        """Finish the current measurement period and update `pause_seconds` and `slowness`."""
+        """Finish the current measurement period and update `pause_seconds`."""
         wanted = _SYNCS_PER_PAUSE * self._seconds / max(1, self._count)
         self.pause_seconds = min(PAUSE_SECONDS_MAX, max(wanted, _DECAY * self.pause_seconds))
-        slowness = self._seconds / max(_FAST_SECONDS, self._fast_seconds)
-        self.slowness = min(_SLOWNESS_MAX, max(slowness, _DECAY * self.slowness))
-        self._seconds = self._fast_seconds = 0.0
+        self._seconds = 0.0
         self._count = 0

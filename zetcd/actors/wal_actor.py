@@ -384,7 +384,7 @@ class WalActor(Actor):
                     took=duration_text(fsync_us / 1_000_000),
                     expected_duration=duration_text(_SLOW_SYNC_SECONDS),
                 )
-            self._pressure.record_sync(fsync_us / 1_000_000, self._storage.batch_bytes)
+            self._pressure.record_sync(fsync_us / 1_000_000)
             self._fsync_us.append(fsync_us)
             self._fsync_seconds.observe(fsync_us / 1_000_000)
             self._batch_entries.append(entries_count)
@@ -477,7 +477,6 @@ class WalActor(Actor):
             segments=storage.segment_ends(),
             pause_seconds=self._pressure.pause_seconds,
             repair_index=self._repair.needed_index,
-            is_disk_slow=self._pressure.slowness > 1,
         )
         self.mailbox.send(SNAPSHOT, size)
 

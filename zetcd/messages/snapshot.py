@@ -33,8 +33,6 @@ class LogSize(Message, frozen=True, tag=220):
     #: Repairing the damaged log requires a verified checkpoint at or after this index. The value is 0 if the log is
     #: intact.
     repair_index: Index = 0
-    #: Whether recent syncs were so slow that a checkpoint would delay writes.
-    is_disk_slow: bool = False
 
 
 class CheckpointMark(Message, frozen=True, tag=221):

@@ -54,6 +54,11 @@ class CheckpointPauses(NamedTuple):
 PAUSES = CheckpointPauses()
 #: How often a reader polls while waiting for a compaction to finish.
 WAITING_SECONDS: Final = 0.01
+#: A disk is slow if the log asks for longer pauses than this, which it does when its syncs take more than 8 ms.
+_SLOW_DISK_PAUSE_SECONDS: Final = 0.04
+#: A throttled disk seems fast until a checkpoint exceeds its limit. An early checkpoint is abandoned if the disk
+#: becomes slow within this time.
+_TRIAL_SECONDS: Final = 3.0
 
 
 def _policy_options(config: Config) -> PolicyOptions:
@@ -105,7 +110,9 @@ class Checkpointer:
         self.peer_needed_index: Index = 0
         self._applied_index: Index = 0
         self._draft: CheckpointDraft | None = None
-        self._draft_started_at = 0.0
+        self._draft_started_at = self._trial_ends_at = 0.0
+        #: See `LogGrowth.abandoned_bytes`.
+        self._abandoned_bytes = 0
         #: The value of `LogSize.bytes_since_mark` when the current checkpoint was started.
         self._log_bytes_before = 0
         self._verification: Verification | None = None
@@ -221,7 +228,11 @@ class Checkpointer:
                 self._verification = None
 
     def _step(self, store: CheckpointSource | None, now: float) -> None:
-        if self._draft is not None:
+        if self._draft is not None and now < self._trial_ends_at and self._is_disk_slow():
+            self._drop_draft()
+            self._abandoned_bytes = self._log_bytes_before
+            self._log.info("postponed a checkpoint because the disk is slow")
+        elif self._draft is not None:
             self._step_draft(self._draft, now)
         elif self._verification is not None:
             self._step_verification(self._verification, now)
@@ -271,7 +282,8 @@ class Checkpointer:
             ),
             last_index=size.last_index,
             file_bytes=0 if newest is None else newest.trailer.file_bytes,
-            is_disk_slow=size.is_disk_slow,
+            is_disk_slow=self._is_disk_slow(),
+            abandoned_bytes=self._abandoned_bytes,
         )
         is_wanted = any(
             index < each <= self._applied_index
@@ -279,6 +291,12 @@ class Checkpointer:
         )
         if is_wanted or is_due(growth, self._options):
             self._begin_unless_converting(store, version, now)
+            if not is_wanted and not is_due(growth._replace(is_disk_slow=True), self._options):
+                self._trial_ends_at = now + _TRIAL_SECONDS
+
+    def _is_disk_slow(self) -> bool:
+        size = self._log_size
+        return size is not None and size.pause_seconds > _SLOW_DISK_PAUSE_SECONDS
 
     def _begin_unless_converting(
         self, store: CheckpointSource, version: object, now: float
@@ -318,7 +336,7 @@ class Checkpointer:
             self._newest = None
 
     def _begin(self, store: CheckpointSource, now: float) -> None:
-        self._draft_started_at = now
+        self._draft_started_at = self._trial_ends_at = now
         try:
             self._draft = self._files.begin(store)
         except OSError as error:
@@ -382,6 +400,7 @@ class Checkpointer:
         self._draft = None
         self._damaged = [name for name in self._damaged if name != info.name]
         self._created_count += 1
+        self._abandoned_bytes = 0
         self._bytes_written += info.trailer.file_bytes
         self._seconds_last = self._clock.now() - self._draft_started_at
         self.seconds.observe(self._seconds_last)

@@ -74,6 +74,8 @@ class LogGrowth(NamedTuple):
     file_bytes: int = 0
     #: Whether the log's recent syncs were slow.
     is_disk_slow: bool = False
+    #: The size of the log when an early checkpoint last slowed down the disk, or 0 if one has succeeded since.
+    abandoned_bytes: int = 0
 
 
 def kept_count(configured: int, store_bytes: int) -> int:
@@ -97,5 +99,9 @@ def is_due(growth: LogGrowth, options: PolicyOptions) -> bool:
         return False
     if entries >= options.entries_min or log_bytes >= options.log_bytes_max:
         return True
-    cost = _SLOW_DISK_COPIES * growth.copy_bytes if growth.is_disk_slow else growth.file_bytes
-    return options.early_bytes_min is not None and log_bytes >= max(options.early_bytes_min, cost)
+    if options.early_bytes_min is None or log_bytes < options.early_bytes_min:
+        return False
+    if log_bytes >= _SLOW_DISK_COPIES * growth.copy_bytes:
+        return True
+    needed = max(growth.file_bytes, 2 * growth.abandoned_bytes)
+    return not growth.is_disk_slow and log_bytes >= needed

@@ -103,8 +103,7 @@ class LogStorage:
         self._synced = synced
         #: The end offset of the region that is known to be zeroed in advance in the current segment.
         self._zeroed_end = 0
-        #: The size of the most recent batch.
-        self.batch_bytes = 0
+        self._batch_bytes = 0
         self._is_sync_due = False
         #: Whether the newest batch began a segment, which has already made it durable.
         self._has_cut = False
@@ -282,7 +281,7 @@ class LogStorage:
             size = segment.header.segment_bytes
             is_needed = self._zeroed_end < size or segment.end.offset > size // 4
             try:
-                self.background.record_batch(self.batch_bytes, seconds, needs_spare=is_needed)
+                self.background.record_batch(self._batch_bytes, seconds, needs_spare=is_needed)
             except OSError as error:
                 self._fail(error)
 
@@ -318,7 +317,7 @@ class LogStorage:
         except OSError as error:
             self._fail(error)
         self._is_sync_due = True
-        self.batch_bytes = draft.length
+        self._batch_bytes = draft.length
         if segment.end.offset > self._zeroed_end and draft.length < self._options.zeroed_bytes // 4:
             self._zero_ahead(segment)
 

@@ -248,10 +248,40 @@ def test_a_few_large_entries_get_a_checkpoint_unless_a_setting_defers_it(
 def test_an_early_checkpoint_waits_while_the_disk_is_slow(bench: Bench) -> None:
     bench.store.used_bytes = 100 << 20
     bench.store.apply(9)
-    for is_slow, expected in ((True, []), (False, [9])):
-        bench.checkpointer.log_size(LogSize(9, 0, 100 << 20, is_disk_slow=is_slow))
+    for pause, expected in ((0.05, []), (0.01, [9])):
+        bench.checkpointer.log_size(LogSize(9, 0, 100 << 20, pause_seconds=pause))
         bench.turns(12)
         assert bench.indexes() == expected
+
+
+def test_an_early_checkpoint_that_slows_the_disk_waits_for_twice_the_log(bench: Bench) -> None:
+    bench.store.used_bytes = 100 << 20
+    bench.store.apply(9)
+    bench.checkpointer.log_size(LogSize(9, 0, 100 << 20))
+    bench.turns(2)
+    for log_mib, pause, expected in ((101, 0.05, []), (199, 0.0, []), (200, 0.0, [9])):
+        bench.checkpointer.log_size(LogSize(9, 0, log_mib << 20, pause_seconds=pause))
+        bench.turns(12)
+        assert bench.indexes() == expected
+    assert [copy.is_open for copy in bench.store.copies] == [False, False]
+
+
+@pytest.mark.parametrize(
+    ("index", "wanted", "seconds"),
+    [(10, 0, 0.0), (9, 9, 0.0), (9, 0, 3.0)],
+    ids=["due by its entries", "awaited by a member", "past its trial"],
+)
+def test_any_other_checkpoint_continues_on_a_slow_disk(bench, index, wanted, seconds):
+    bench.store.used_bytes = 100 << 20
+    bench.store.apply(index)
+    bench.checkpointer.peer_needed_index = wanted
+    bench.checkpointer.log_size(LogSize(index, 0, 100 << 20))
+    bench.turns(2)
+    bench.clock.advance(seconds)
+    bench.checkpointer.log_size(LogSize(index, 0, 100 << 20, pause_seconds=0.05))
+    bench.turns(12)
+    assert bench.indexes() == [index]
+    assert len(bench.store.copies) == 1
 
 
 def test_the_actor_sleeps_while_the_store_is_being_rebuilt(bench: Bench) -> None:
