@@ -1811,7 +1811,7 @@ func (m *SizesResponse) walk(c *coder) {
 	c.int(&m.KeysLeft)
 }
 
-// SnapshotReadRequest: reads one part of a snapshot of the responding member's store. The first request uses id 0 to create the snapshot, and the server responds once it has copied its store. Each subsequent request specifies the snapshot id and the number of bytes read so far. All requests must be sent to the same member. When concatenated, the parts form an etcd snapshot file, which is a bbolt database followed by its 32-byte SHA-256 hash. The snapshot is discarded if it is not read for 60 s, if its session ends, or if a request has an offset outside the file.
+// SnapshotReadRequest: reads one part of a snapshot of the responding member's store. The first request uses id 0 to create the snapshot, and the server responds once it has copied its store. Each subsequent request specifies the snapshot id and the number of bytes read so far. All requests must be sent to the same member. When concatenated, the parts form an etcd snapshot file, which is a bbolt database followed by its 32-byte SHA-256 hash. The snapshot is discarded if it is not read for 60 s, or if a request has an offset outside the file. A new session may continue the download, unless the server has needed the room for another snapshot.
 type SnapshotReadRequest struct {
 	// The snapshot id, or 0 to create a new snapshot.
 	ID int64

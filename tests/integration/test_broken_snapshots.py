@@ -18,6 +18,7 @@ from tests.integration.cluster import PATIENCE_SECONDS, Cluster, wait_until
 from zetcd.actors.snapshot.client_snapshots import IDLE_SECONDS_MAX
 from zetcd.client import AsyncClient, Client
 from zetcd.config.sections import MIB
+from zetcd.messages.cluster import SnapshotReadRequest, SnapshotReadResponse
 
 pytestmark = pytest.mark.integration
 
@@ -133,14 +134,25 @@ def test_a_copy_is_removed_when_a_client_gives_up_but_stays_connected(node, prot
     asyncio.run(cancel_one())
 
 
-@pytest.mark.parametrize("protocol", ["native", "grpc"])
-def test_a_copy_is_removed_when_its_command_is_killed(node, protocol, tmp_path):
+def test_a_native_download_continues_in_a_new_session(node):
+    with Client(node.endpoint, timeout=TIMEOUT_SECONDS) as client:
+        first = client.call(SnapshotReadRequest(), SnapshotReadResponse)
+    with Client(node.endpoint, timeout=TIMEOUT_SECONDS) as client:
+        offset = len(first.blob)
+        while offset < first.total_bytes:
+            part = client.call(SnapshotReadRequest(first.id, offset), SnapshotReadResponse)
+            offset += len(part.blob)
+    assert offset == first.total_bytes
+    await_removal(node)
+
+
+def test_a_copy_is_removed_when_its_command_is_killed(node, tmp_path):
     found = []
 
     def kill(process):
         found.extend(copies(node))
         process.kill()
 
-    interrupted_save(ZETCDCTL, endpoint_of(node, protocol), tmp_path / "saved", kill)
+    interrupted_save(ZETCDCTL, endpoint_of(node, "grpc"), tmp_path / "saved", kill)
     assert found
     await_removal(node)

@@ -176,11 +176,11 @@ class RequestPipeline:
             self._queues.rounds.add(pending)
         self._timeouts.record(pending)
 
-    def drop_snapshots(self, call: int, request_id: int = 0) -> None:
+    def drop_snapshots(self, call: int, request_id: int = 0, *, can_resume: bool = False) -> None:
         """Delete the snapshots of a call that has ended, or only the one that its canceled request began."""
         calls = self._queues.maintenance.snapshot_calls
         if call in calls:
-            self._queues.to_apply.append(SnapshotDrop(call, request_id))
+            self._queues.to_apply.append(SnapshotDrop(call, request_id, can_resume))
             if not request_id:
                 calls.remove(call)
 

@@ -123,6 +123,8 @@ class SnapshotDrop(Message, frozen=True, tag=396):
 
     call: int
     client_request_id: int = 0
+    #: Whether the client may continue in a new session. A finished copy is then deleted only if its place is needed.
+    can_resume: bool = False
 
 
 class SnapshotPart(Message, frozen=True, tag=234):

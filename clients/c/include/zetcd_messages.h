@@ -1475,7 +1475,8 @@ struct zetcd_defragment_response {
  * request specifies the snapshot id and the number of bytes read so far. All requests must be sent
  * to the same member. When concatenated, the parts form an etcd snapshot file, which is a bbolt
  * database followed by its 32-byte SHA-256 hash. The snapshot is discarded if it is not read for
- * 60 s, if its session ends, or if a request has an offset outside the file.
+ * 60 s, or if a request has an offset outside the file. A new session may continue the download,
+ * unless the server has needed the room for another snapshot.
  */
 struct zetcd_snapshot_read_request {
     /** The snapshot id, or 0 to create a new snapshot. */
@@ -1936,7 +1937,8 @@ ZETCD_CALL(defragment, ZETCD_DEFRAGMENT_REQUEST)
  * request specifies the snapshot id and the number of bytes read so far. All requests must be sent
  * to the same member. When concatenated, the parts form an etcd snapshot file, which is a bbolt
  * database followed by its 32-byte SHA-256 hash. The snapshot is discarded if it is not read for
- * 60 s, if its session ends, or if a request has an offset outside the file.
+ * 60 s, or if a request has an offset outside the file. A new session may continue the download,
+ * unless the server has needed the room for another snapshot.
  */
 ZETCD_CALL(snapshot_read, ZETCD_SNAPSHOT_READ_REQUEST)
 /** Enables authentication. A root user with the root role must already exist. */

@@ -1048,7 +1048,7 @@ messages! {
         keys_left: i64 = 0,
     }
 
-    /// Reads one part of a snapshot of the responding member's store. The first request uses id 0 to create the snapshot, and the server responds once it has copied its store. Each subsequent request specifies the snapshot id and the number of bytes read so far. All requests must be sent to the same member. When concatenated, the parts form an etcd snapshot file, which is a bbolt database followed by its 32-byte SHA-256 hash. The snapshot is discarded if it is not read for 60 s, if its session ends, or if a request has an offset outside the file.
+    /// Reads one part of a snapshot of the responding member's store. The first request uses id 0 to create the snapshot, and the server responds once it has copied its store. Each subsequent request specifies the snapshot id and the number of bytes read so far. All requests must be sent to the same member. When concatenated, the parts form an etcd snapshot file, which is a bbolt database followed by its 32-byte SHA-256 hash. The snapshot is discarded if it is not read for 60 s, or if a request has an offset outside the file. A new session may continue the download, unless the server has needed the room for another snapshot.
     SnapshotReadRequest = 47 {
         /// The snapshot id, or 0 to create a new snapshot.
         id: i64 = 0,

@@ -194,5 +194,5 @@ def test_snapshots_are_dropped_with_their_first_request_or_their_session(stage: 
         stage.frame(ALICE, pack_frame(FrameType.CANCEL, request_id))
     stage.gateway.connection_closed(ALICE)
     stage.turn()
-    assert stage.snapshot_drops == [SnapshotDrop(call, first), SnapshotDrop(call)]
+    assert stage.snapshot_drops == [SnapshotDrop(call, first), SnapshotDrop(call, can_resume=True)]
     assert first in {each.client_request_id for each in stage.snapshot_reads}

@@ -66,7 +66,7 @@ class _Backup:
 
     id: int
     reader: Address
-    #: The request that asked for the snapshot.
+    #: The request that asked for the snapshot, or that resumed its download.
     first: SnapshotRead
     used_at: float
     #: The throttling deadline. If this snapshot is still unfinished at that time, all snapshots run unthrottled until
@@ -75,6 +75,8 @@ class _Backup:
     requested_at: float
     #: Whether the file has stopped waiting for the disk, because a client would otherwise time out.
     is_urgent: bool = False
+    #: Whether the client's native session has ended. The client may still continue in a new one.
+    is_suspended: bool = False
     #: The generator that builds the file, or None while the request is waiting for the store. While waiting,
     #: ``used_at`` is the time at which the wait began.
     steps: Generator[None, None, None] | None = None
@@ -193,6 +195,8 @@ class Backups:
         if backup is None or backup.reader != sender or not backup.total_bytes:
             self._refuse(sender, request, _GONE)
             return
+        if backup.is_suspended:
+            backup.first, backup.is_suspended = request, False
         backup.used_at = now
         backup.waiting.append(request)
         if backup.failure:
@@ -201,6 +205,9 @@ class Backups:
             self._remove(backup, f"offset {request.offset} is beyond the end of the snapshot")
 
     def _begin(self, sender: Address, request: SnapshotRead, now: float) -> None:
+        suspended = [each for each in self._backups.values() if each.is_suspended]
+        if len(self._backups) >= BACKUPS_MAX and suspended:
+            self._remove(min(suspended, key=lambda each: each.used_at), _GONE)
         if len(self._backups) >= BACKUPS_MAX:
             self._refuse(sender, request, f"{BACKUPS_MAX} snapshots are already being saved")
             return
@@ -227,11 +234,13 @@ class Backups:
             self._remove(backup)
 
     def drop(self, sender: Address, ended: SnapshotDrop, _now: float) -> None:
-        """Delete the snapshots of a call that has ended."""
+        """Delete the snapshots of a call that has ended, except those that a native client can resume."""
         for backup in [each for each in self._backups.values() if each.reader == sender]:
             first = backup.first
             if first.call == ended.call and ended.client_request_id in (0, first.client_request_id):
-                self._remove(backup, _GONE)
+                backup.is_suspended = ended.can_resume and backup.total_bytes > 0
+                if not backup.is_suspended:
+                    self._remove(backup, _GONE)
 
     def store_closed(self, now: float) -> None:
         """Reset any unfinished snapshots, so that they start over once the store is reopened."""

@@ -410,7 +410,7 @@ class NativeGateway(ProtocolGateway):
         for pending in list(session.pending.values()):
             self._replies.close(pending)
         self._session_ids.discard(session.session_id)
-        self.service.drop_snapshots(session.session_id)
+        self.service.drop_snapshots(session.session_id, can_resume=True)
         self._watch.session_closed(session)
         self._blocked.pop(routing_id, None)
         self._draining_sessions.pop(routing_id, None)

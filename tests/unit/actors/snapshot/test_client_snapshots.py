@@ -350,6 +350,33 @@ def test_the_end_of_a_call_removes_its_snapshot_and_no_other(stage: Stage, steps
     assert len(stage.parts) == 4
 
 
+def test_a_download_outlives_its_session_until_its_place_is_needed(stage: Stage) -> None:
+    def begin(session: int) -> SnapshotPart:
+        stage.now += 1
+        stage.backups.read(GATEWAY, SnapshotRead(1, 0, 0, call=session), stage.now)
+        return stage.settle()
+
+    def read(part: SnapshotPart, session: int) -> SnapshotPart:
+        stage.backups.read(GATEWAY, SnapshotRead(2, part.snapshot_id, 0, call=session), stage.now)
+        return stage.settle()
+
+    parts = [begin(session) for session in range(backups.BACKUPS_MAX)]
+    for session in (1, 2, 3):
+        stage.backups.drop(GATEWAY, SnapshotDrop(session, can_resume=True), stage.now)
+    assert read(parts[1], 11).blob
+    assert begin(12).blob
+    assert [bool(read(part, 13).blob) for part in parts] == [True, True, False, True]
+    assert not begin(14).blob
+    stage.backups.drop(GATEWAY, SnapshotDrop(11, can_resume=True), stage.now)
+    assert begin(15).blob
+
+
+def test_an_unfinished_copy_does_not_outlive_its_session(stage: Stage) -> None:
+    stage.read(0, 0)
+    stage.backups.drop(GATEWAY, SnapshotDrop(0, can_resume=True), stage.now)
+    assert dict(stage.backups.facts())["backups_open"] == "0"
+
+
 def test_snapshots_stay_in_memory_until_it_runs_short(tmp_path: Path, member: Member) -> None:
     stage = Stage(tmp_path, placement=member.placement)
     for number in range(30):
