@@ -239,17 +239,15 @@ def _absent(member: MemberHealth, roster: Roster) -> Finding:
     is_unstarted = member.state is MemberState.UNSTARTED
     steps = [Step("Start the member on its machine:", _START)]
     if not is_unstarted:
-        steps.append(
-            Step("If it stops again or is already running, check its log for the cause:", _READ_LOG)
-        )
+        text = "If it is already running, wait until it has loaded its data. "
+        steps.append(Step(f"{text}Its log shows the progress, or why it stopped:", _READ_LOG))
     if roster.has_quorum and (is_unstarted or member.is_learner):
         steps.append(
             Step("If you do not plan to start it, remove it:", f"zetcdctl member remove {typed}")
         )
     elif roster.has_quorum and not refusal_to_replace(member, roster.members):
-        steps.append(
-            Step("If it is permanently lost, replace it:", f"zetcdctl member replace {typed}")
-        )
+        text = "Only if its machine is permanently lost, replace it:"
+        steps.append(Step(text, f"zetcdctl member replace {typed}"))
     who = f"The learner {name}" if member.is_learner else name
     code, text = codes.MEMBER_MISSING, f"{who} is not responding."
     if is_unstarted:
