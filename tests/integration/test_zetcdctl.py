@@ -16,6 +16,7 @@ from tests.integration.zetcdctl import Control, Running
 from tests.ports import free_ports
 from zetcd import testing
 from zetcd.client.requests import delete, put
+from zetcd.commands.zetcdctl.exits import Exit
 from zetcd.commands.zetcdctl.main import run
 from zetcd.commands.zetcdctl.quick_get import quick_get
 
@@ -91,6 +92,14 @@ def test_limits_are_set_and_listed_over_the_etcd_api(ctl: Control, cluster: Clus
     web("limit", "remove", "prefix", "/few/")
     assert ctl("put", "/few/2", "x") == "OK\n"
     assert "/few/" not in web("limit", "list")
+
+
+def test_a_snapshot_on_a_full_volume_names_its_file(cluster, tmp_path, capfd):
+    path = tmp_path / "s.db"
+    (tmp_path / "s.db.part").symlink_to("/dev/full")
+    assert run(["--endpoints", cluster.nodes[0].endpoint, "snapshot", "save", str(path)]) == Exit.IO
+    assert f"{path} (no space left on device)" in capfd.readouterr().err
+    assert not list(tmp_path.iterdir())
 
 
 def test_a_snapshot_over_the_etcd_api(cluster: Cluster, tmp_path: Path) -> None:

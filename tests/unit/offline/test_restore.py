@@ -158,7 +158,7 @@ def test_ctrl_c_leaves_nothing(file, tmp_path, step):
     assert not list(tmp_path.iterdir())
 
 
-def test_a_disk_that_takes_no_more_leaves_nothing(file, tmp_path):
+def test_a_disk_that_takes_no_more_leaves_nothing(file, tmp_path, capsys):
     before = resource.getrlimit(resource.RLIMIT_FSIZE)
     resource.setrlimit(resource.RLIMIT_FSIZE, (MIB // 2, before[1]))
     try:
@@ -166,6 +166,9 @@ def test_a_disk_that_takes_no_more_leaves_nothing(file, tmp_path):
     finally:
         resource.setrlimit(resource.RLIMIT_FSIZE, before)
     assert code == ExitCode.DISK
+    said = capsys.readouterr().err
+    assert f"{tmp_path}/data" in said
+    assert "restart the member" not in said
     assert not list(tmp_path.iterdir())
 
 

@@ -55,6 +55,8 @@ def save(cli: Cli, arguments: tuple[str, ...]) -> None:
             file.flush()
             os.fsync(file.fileno())
         partial.rename(path)
+    except OSError as error:
+        raise CtlError(f"could not write {path} ({os_error_text(error)})", Exit.IO) from None
     finally:
         partial.unlink(missing_ok=True)
     sys.stdout.write(f"Snapshot saved at {path}\n")

@@ -542,7 +542,9 @@ def run(arguments: list[str]) -> int:
     try:
         root.main(normalize_arguments(root, arguments), prog_name="zetcdutl", standalone_mode=False)
     except ZetcdError as error:
-        sys.stderr.write(f"Error: {cause_of(error)}\n")
+        # The advice for a failed disk write is worded for a running member.
+        text = cause_of(error).replace(", then restart the member", ", then run the command again")
+        sys.stderr.write(f"Error: {text}\n")
         return int(error.exit_code or ExitCode.FAILED)
     except click.exceptions.NoArgsIsHelpError as error:
         sys.stdout.write(f"{error.format_message()}\n")
