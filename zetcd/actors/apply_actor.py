@@ -58,6 +58,8 @@ from zetcd.core.lease import Lessor, LessorOptions
 from zetcd.core.mvcc.backend import Backend
 from zetcd.core.repair.scrub import check_newest
 from zetcd.errors import ExitCode, MemberRemoved
+from zetcd.health.aside import CATCHING_UP
+from zetcd.messages.aside import StepAside
 from zetcd.messages.base import Message
 from zetcd.messages.codec import UnionDecoder
 from zetcd.messages.digest import DigestQuery
@@ -104,6 +106,7 @@ _Inbox = (
     | ActorGone
     | StorageApply
     | SnapshotLoad
+    | StepAside
     | HistoryHold
     | LivenessQuery
     | LeaderInfo
@@ -218,6 +221,7 @@ class ApplyActor(Actor):
         #: The committed entries that have not been applied yet, in log order.
         self._entries: deque[LogEntry] = deque()
         self._committed: Index = 0
+        self._is_catching_up = False
         self._keys = keys
         self._encryption = encryption_of(config, backend, keys, self.clock.now)
         proposer = Proposer(config, self.mailbox, self._encryption)
@@ -306,6 +310,7 @@ class ApplyActor(Actor):
         if neighbour == RAFT:
             # After a restart, the raft actor resends all entries that have not been applied to the store.
             self._entries.clear()
+            self._is_catching_up = False
             self.mailbox.send(
                 RAFT,
                 ApplyState(
@@ -331,6 +336,8 @@ class ApplyActor(Actor):
         if type(message) is StorageApply:
             self._entries.extend(message.entries)
             self._committed = message.committed
+        elif type(message) is StepAside:
+            self._is_catching_up = message.reason == CATCHING_UP
         else:
             self.parts.handle(sender, message, now)
 
@@ -494,9 +501,9 @@ class ApplyActor(Actor):
             wanted = wanted[:done]
         seconds, expected = self.clock.now() - began, self._config.warning_apply_duration
         self._metrics.applied(output.counts, seconds, is_slow=seconds > expected)
-        # A replay uses large transactions on purpose, and reports its progress instead.
+        # A replay and a catch-up use large transactions on purpose, and have log lines of their own.
         is_replay = not self.is_ready and self._applier.state.consistent_index < self._committed
-        if seconds > expected and not is_replay:
+        if seconds > expected and not (is_replay or self._is_catching_up):
             log_slow_apply(wanted, output, seconds, expected)
         if self._long_entry.is_large and not self.is_draining:
             # Free the memory first, because a large response is copied when it is sent to the gateway.

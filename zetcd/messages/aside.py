@@ -6,7 +6,7 @@ from zetcd.messages.base import Message
 
 
 class StepAside(Message, frozen=True, tag=330):
-    """raft → gateways, on each change: indicates whether clients should be sent to other members."""
+    """raft → gateways and apply, on each change: indicates whether clients should be sent to other members."""
 
     #: A human-readable explanation of why this member cannot serve clients, or empty if clients can remain connected.
     reason: str

@@ -53,11 +53,10 @@ class AsideCheck:
     def neighbour_started(self, neighbour: Address) -> None:
         if neighbour == APPLY:
             self._rule.apply_restarted()
-        elif neighbour in self._gateways:
-            if self._rule.reason:
-                self._mailbox.send(neighbour, StepAside(self._rule.reason))
-            if self._sync_stall:
-                self._mailbox.send(neighbour, SyncStall(self._sync_stall))
+        if self._rule.reason and neighbour in (*self._gateways, APPLY):
+            self._mailbox.send(neighbour, StepAside(self._rule.reason))
+        if self._sync_stall and neighbour in self._gateways:
+            self._mailbox.send(neighbour, SyncStall(self._sync_stall))
 
     def check(self, core: RawNode, now: float, *, has_store: bool) -> None:
         """Run the check if it is due. ``has_store`` is true once the apply actor has opened its store."""
@@ -103,8 +102,8 @@ class AsideCheck:
         )
 
     def _announce(self, reason: str) -> None:
-        for gateway in self._gateways:
-            self._mailbox.send(gateway, StepAside(reason))
+        for actor in (*self._gateways, APPLY):
+            self._mailbox.send(actor, StepAside(reason))
         log = structlog.get_logger()
         if reason:
             write = log.info if reason == CATCHING_UP else log.warning

@@ -43,6 +43,8 @@ class LivenessCheck:
         self._repair = ""
         #: The kind of stall for which this member should hand over its leadership, or an empty string if there is none.
         self.stall = ""
+        #: Whether the apply actor was told to restart from a snapshot, and has not answered a probe since.
+        self.is_loading = False
 
     def set_repairing(self, repairing: Repairing) -> None:
         """Record the repair status reported by the supervisor."""
@@ -69,6 +71,7 @@ class LivenessCheck:
             self.wal.record_contact()
         else:
             self._apply_pid = response.pid
+            self.is_loading = False
             self.apply.record_contact()
 
     def tick(self, core: RawNode) -> None:
@@ -90,6 +93,8 @@ class LivenessCheck:
         self._was_fit = core.is_fit
         if self._was_fit:
             self._log.info("eligible for leadership again")
+        elif self.is_loading:
+            self._log.info("ineligible for leadership", reason="it is loading a snapshot")
         else:
             # Every new member starts with a new log.
             write = self._log.info if not reason and core.recovery_status() else self._log.warning

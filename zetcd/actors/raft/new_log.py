@@ -26,6 +26,8 @@ from zetcd.runtime.mailbox import Mailbox
 
 #: How long to wait before the first warning, so that nothing is logged during normal cluster startup.
 _WARNING_DELAY_SECONDS: Final = 5.0
+#: The same delay for a member that has a leader, and normally just needs time to catch up.
+_ADMISSION_SECONDS: Final = 60.0
 _INTERVAL_SECONDS: Final = 30.0
 _REPORT_SECONDS: Final = 1.0
 
@@ -109,6 +111,7 @@ class NewLogNotice:
         self._config = config
         self._log = structlog.get_logger()
         self._next_warning = now + _WARNING_DELAY_SECONDS
+        self._admission_due = now + _ADMISSION_SECONDS
         self._mailbox = mailbox
         self._gateways = gateway_addresses(config)
         #: The most recent notification sent to the gateways. It is resent periodically in case a gateway has restarted.
@@ -124,7 +127,8 @@ class NewLogNotice:
             status = core.status()
             unconfirmed = status.last_index if status.last_index > status.committed else 0
             self._report_missing(replace(info, missing=missing, unconfirmed_index=unconfirmed), now)
-        if waiting is None or now < self._next_warning or core.history.divergence is not None:
+        due = max(self._next_warning, self._admission_due if core.leader else 0.0)
+        if waiting is None or now < due or core.history.divergence is not None:
             return
         self._next_warning = now + _INTERVAL_SECONDS
         if core.leader:

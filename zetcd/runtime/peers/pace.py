@@ -18,18 +18,24 @@ _PAUSE_SECONDS_MAX: Final = 1.0
 _CLOSED_SECONDS_MAX: Final = 0.2
 #: The maximum number of destinations to track. No real cluster reaches this limit.
 _DESTINATIONS_MAX: Final = 256
+#: This many refusals in a row take at least 3.5 s, which is longer than a peer refuses while it starts or stops.
+_LASTING_REFUSALS: Final = 7
 
 
 class ReconnectBackoff:
     """Tracks the reconnect back-off for each destination."""
 
     def __init__(self) -> None:
-        #: Maps each destination to the time of its next attempt (on the event loop's clock) and its current back-off.
-        self._pauses: dict[Destination, tuple[float, float]] = {}
+        #: Maps each destination to the time of its next attempt (on the event loop's clock), its current back-off,
+        #: and the number of refusals since its port was last closed.
+        self._pauses: dict[Destination, tuple[float, float, int]] = {}
+
+    def keeps_refusing(self, destination: Destination) -> bool:
+        return self._pauses.get(destination, (0.0, 0.0, 0))[2] >= _LASTING_REFUSALS
 
     async def wait(self, destination: Destination) -> None:
         """Wait until the back-off for the destination has elapsed."""
-        not_before, _ = self._pauses.get(destination, (0.0, 0.0))
+        not_before, _, _ = self._pauses.get(destination, (0.0, 0.0, 0))
         loop = asyncio.get_running_loop()
         # Sleep again if the timer fires early. Otherwise, `record_disconnect` would assume that another connection had
         # set the current back-off.
@@ -49,7 +55,7 @@ class ReconnectBackoff:
             self._pauses.pop(destination, None)
             return
         now = asyncio.get_running_loop().time()
-        not_before, pause = self._pauses.get(destination, (0.0, 0.0))
+        not_before, pause, refusals = self._pauses.get(destination, (0.0, 0.0, 0))
         if now < not_before:
             # Another connection has just been refused, and has already set the back-off.
             return
@@ -58,4 +64,4 @@ class ReconnectBackoff:
         pause = min(max(_PAUSE_SECONDS_MIN, 2 * pause), longest)
         if len(self._pauses) >= _DESTINATIONS_MAX:
             del self._pauses[next(iter(self._pauses))]
-        self._pauses[destination] = (now + pause, pause)
+        self._pauses[destination] = (now + pause, pause, 0 if is_closed else refusals + 1)

@@ -385,11 +385,15 @@ class PeerRelay:
             is_refusal = not end.bytes_in and not end.is_finishing
             self._backoff.record_disconnect(destination, is_refusal=is_refusal)
             if is_refusal:
-                self._warn_of(destination, f"{CLOSED_BY_PEER} ({error or 'without a word'})")
+                self._warn_of(
+                    destination, f"{CLOSED_BY_PEER} ({error})" if error else CLOSED_BY_PEER
+                )
         if self._drained is not None and not self._ends and not self._drained.done():
             self._drained.set_result(None)
 
     def _warn_of(self, destination: Destination, error: BaseException | str) -> None:
+        if CLOSED_BY_PEER in str(error) and not self._backoff.keeps_refusing(destination):
+            return
         where = f"{destination.host}:{destination.port}"
         if isinstance(error, ssl.SSLCertVerificationError):
             error = f"{error}{hint_of(error)}"

@@ -11,12 +11,16 @@ import subprocess
 import sys
 import time
 from collections.abc import Iterator
+from contextlib import closing
+from dataclasses import replace
 from pathlib import Path
 
 import pytest
+from structlog.testing import capture_logs
 
 from tests.unit.actors.memory_cluster import MemoryCluster
 from zetcd.actors.actor import APPLY, RAFT, WAL
+from zetcd.health.aside import CATCHING_UP
 from zetcd.messages.storage import LivenessQuery, LivenessResponse
 from zetcd.runtime.processes.process import is_stopped
 
@@ -132,3 +136,35 @@ def test_wal_and_apply_say_which_process_they_are(cluster: MemoryCluster) -> Non
     cluster.advance(3.0)
     assert leader.raft._liveness.wal_pid == os.getpid()
     assert dict(leader.raft.facts())["fit"] == "yes"
+
+
+def test_the_silence_of_a_snapshot_load_is_no_warning_but_a_later_one_is(cluster):
+    follower = cluster.others(cluster.start())[0]
+    cluster.advance(1.0)
+    follower.raft._liveness.is_loading = True
+    with capture_logs() as said:
+        for _ in range(2):
+            apply = follower.actors.pop(APPLY)
+            cluster.advance(2.0)
+            follower.actors[APPLY] = apply
+            cluster.advance(1.0)
+    levels = [each["log_level"] for each in said if each["event"] == "ineligible for leadership"]
+    assert levels == ["info", "warning"]
+
+
+def test_slow_batches_are_logged_only_after_a_catch_up(tmp_path):
+    with closing(MemoryCluster(tmp_path)) as cluster:
+        leader = cluster.start()
+        follower = cluster.others(leader)[0]
+        follower.kill(APPLY)
+        # Every batch of this member counts as slow.
+        follower.config = replace(follower.config, warning_apply_duration=-1.0)
+        follower.start(APPLY)
+        cluster.advance(1.0)
+        with capture_logs() as said:
+            for reason, key in ((CATCHING_UP, b"during"), ("", b"after")):
+                follower.raft._aside._announce(reason)
+                leader.put(key)
+                cluster.advance(0.5)
+    slow = [each["request"] for each in said if each["event"] == "apply request took too long"]
+    assert ["after" in each for each in slow] == [True]

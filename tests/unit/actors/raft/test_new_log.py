@@ -10,7 +10,9 @@ from structlog.testing import capture_logs
 
 from tests.doubles.files import MemoryFileSystem
 from tests.unit.actors.memory_cluster import MemoryCluster, MemoryNode
+from zetcd.actors.raft.new_log import NewLogNotice
 from zetcd.messages.node import LeaderInfo
+from zetcd.messages.raft import Heartbeat
 
 
 def missing(node: MemoryNode) -> tuple[str, ...]:
@@ -76,4 +78,20 @@ def test_no_advice_is_to_delete_data(tmp_path: Path) -> None:
     assert len(advice) == 2
     assert any("keep every data directory" in each for each in advice)
     assert not [each for each in advice if re.search("remove|delete|wipe", each)]
+    cluster.close()
+
+
+def test_a_new_log_that_has_a_leader_is_given_a_minute_to_catch_up(tmp_path: Path) -> None:
+    cluster = MemoryCluster(tmp_path)
+    node = cluster.nodes[0]
+    node.start()
+    cluster.settle()
+    core = node.raft._core
+    core.step(Heartbeat(cluster.nodes[1].id, node.id, 5, 0, admits_logs=True))
+    with capture_logs() as said:
+        notice = NewLogNotice(node.raft._peers, node.raft.mailbox, node.config, 0.0)
+        notice.report(core, node.info, 59.0)
+        assert not said
+        notice.report(core, node.info, 60.0)
+    assert [each["leader"] for each in said] == [f"{core.leader:016x}"]
     cluster.close()

@@ -7,7 +7,7 @@ import socket
 import tempfile
 import threading
 from collections.abc import Iterator
-from contextlib import ExitStack
+from contextlib import ExitStack, closing
 from dataclasses import replace
 from pathlib import Path
 
@@ -24,7 +24,7 @@ from tests.ports import free_port
 from zetcd.config import Config, parse_config
 from zetcd.errors import PortInUse
 from zetcd.runtime.peers.names import NameCache
-from zetcd.runtime.peers.routes import Channel, Destination, PeerRoutes
+from zetcd.runtime.peers.routes import Channel, Destination, PeerRoutes, inbound_path
 from zetcd.runtime.peers.snapshot_socket import ZmqSnapshotFetcher
 from zetcd.runtime.peers.times import PeerTimeouts
 from zetcd.runtime.peers.tunnel import with_tunnel
@@ -370,3 +370,19 @@ def test_the_first_bytes_of_a_member_with_a_name(named, protocol, sent, answer):
         assert connection.recv(len(answer)) == answer
         connection.sendall(sent)
         wait_for(member, "connections_refused" if sent else "connections_in")
+
+
+def test_a_peer_whose_actor_is_not_there_yet_is_not_suspected_of_a_rejection(tmp_path):
+    authority = Authority(tmp_path / "authority")
+    security = peer_security(authority, member_certificate(authority))
+    structlog.reset_defaults()
+    with capture_logs() as logs, zmq.Context() as context, ExitStack() as stack:
+        here, there = (stack.enter_context(closing(Member(security, context))) for _ in range(2))
+        path = Path(inbound_path(there.config.pipe_dir(), Channel.RAFT))
+        hidden = path.rename(path.with_name("hidden"))
+        with pushing(here, there, context) as push:
+            waiting.wait_until(lambda: here.relay._backoff._pauses, "a connection is closed")
+            hidden.rename(path)
+            push.send(b"a")
+            assert there.raft.recv() == b"a"
+    assert not [each for each in logs if each["log_level"] == "warning"]
