@@ -283,6 +283,7 @@ class ApplyActor(Actor):
                     ),
                     on(SnapshotLoad, lambda load: self._load(load.snapshot)),
                     on(ActorGone, lambda _: self._handle_dead_reader()),
+                    on(StepAside, self._record_catch_up),
                 )
             ),
             standby_part(self._standby, self._leader_tasks),
@@ -291,6 +292,9 @@ class ApplyActor(Actor):
             members_part(self._members, self._applier, self._leader_tasks),
             self._maintenance.as_part(),
         )
+
+    def _record_catch_up(self, aside: StepAside) -> None:
+        self._is_catching_up = aside.reason == CATCHING_UP
 
     # --- event loop -------------------------------------------------------------------------------
 
@@ -336,8 +340,6 @@ class ApplyActor(Actor):
         if type(message) is StorageApply:
             self._entries.extend(message.entries)
             self._committed = message.committed
-        elif type(message) is StepAside:
-            self._is_catching_up = message.reason == CATCHING_UP
         else:
             self.parts.handle(sender, message, now)
 
