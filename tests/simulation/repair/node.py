@@ -61,6 +61,7 @@ class RepairingNode(SimulatedNode):
             if reason.errno != errno.ENFILE:
                 raise
             # A real supervisor that cannot open its ledger waits, and then exits with a code that its unit restarts.
+            self.world.note("failed boot", self.name)
             self.failed(SUPERVISOR, reason)
 
     def _start_supervisor(self) -> None:

@@ -5,7 +5,8 @@ from __future__ import annotations
 import pytest
 
 from tests.simulation.quiet import quiet_log
-from tests.simulation.repair.accident import run_accident
+from tests.simulation.repair.accident import Accident, run_accident
+from tests.simulation.world import World
 
 pytestmark = [pytest.mark.simulation, pytest.mark.timeout(600)]
 
@@ -32,8 +33,15 @@ def test_a_suspected_store_is_not_given_up_on_the_reports_of_stopped_members() -
 
 
 def test_a_member_that_boots_without_descriptors_starts_again() -> None:
-    with quiet_log():
-        assert "no descriptors" in run_accident(2048).counts
+    class BootWithoutDescriptors(Accident):
+        def _strike(self, running):
+            node = running[0]
+            node.crash(is_power_loss=False)
+            node.exhausted_until = self.world.now + 2.0
+            node.start()
+
+    with quiet_log(), World(1) as world:
+        assert "failed boot" in BootWithoutDescriptors(world).run().counts
 
 
 def test_the_same_seed_gives_the_same_accident() -> None:
