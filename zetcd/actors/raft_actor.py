@@ -455,7 +455,7 @@ class RaftActor(Actor):
             self._writes.add(ready.append)
         if ready.snapshot is not None and self._is_apply_synced:
             self._feed.forget()
-            self._liveness.is_loading = True
+            self._liveness.load_requested()
             self.mailbox.send(APPLY, SnapshotLoad(ready.snapshot))
         if ready.apply is not None and self._is_apply_synced:
             # If the apply actor has not reported its applied index yet, these entries will be resent once that report

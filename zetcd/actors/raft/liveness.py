@@ -12,7 +12,7 @@ import structlog
 
 from zetcd.actors.actor import APPLY, WAL
 from zetcd.config import Config
-from zetcd.core.raft.liveness import Liveness
+from zetcd.core.raft.liveness import APPLY_SILENT, Liveness
 from zetcd.core.raft.raw_node import RawNode
 from zetcd.messages.damage import Repairing
 from zetcd.messages.storage import LivenessQuery, LivenessResponse
@@ -44,7 +44,7 @@ class LivenessCheck:
         #: The kind of stall for which this member should hand over its leadership, or an empty string if there is none.
         self.stall = ""
         #: Whether the apply actor was told to restart from a snapshot, and has not answered a probe since.
-        self.is_loading = False
+        self._is_loading = False
 
     def set_repairing(self, repairing: Repairing) -> None:
         """Record the repair status reported by the supervisor."""
@@ -54,6 +54,10 @@ class LivenessCheck:
     def is_repairing(self) -> bool:
         """Whether the supervisor has reported that a repair is in progress."""
         return bool(self._repair)
+
+    def load_requested(self) -> None:
+        """Expect the apply actor to be silent, because it was told to load a snapshot."""
+        self._is_loading = True
 
     def apply_started(self) -> None:
         """Probe a newly started apply process to get its pid.
@@ -71,7 +75,7 @@ class LivenessCheck:
             self.wal.record_contact()
         else:
             self._apply_pid = response.pid
-            self.is_loading = False
+            self._is_loading = False
             self.apply.record_contact()
 
     def tick(self, core: RawNode) -> None:
@@ -93,7 +97,7 @@ class LivenessCheck:
         self._was_fit = core.is_fit
         if self._was_fit:
             self._log.info("eligible for leadership again")
-        elif self.is_loading:
+        elif self._is_loading and reason == APPLY_SILENT:
             self._log.info("ineligible for leadership", reason="it is loading a snapshot")
         else:
             # Every new member starts with a new log.

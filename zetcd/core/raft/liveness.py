@@ -22,9 +22,11 @@ Liveness must never be used to decide what is durable or applied.
 from __future__ import annotations
 
 from collections.abc import Callable
-from typing import NamedTuple
+from typing import Final, NamedTuple
 
 from zetcd.common.scalars import Ticks
+
+APPLY_SILENT: Final = "apply is silent"
 
 
 class IdleTimer:
@@ -99,7 +101,7 @@ class Liveness:
         if self.apply.ticks >= self._idle_ticks_max and (
             self.apply.ticks >= self._wal_ticks_max or not is_apply_busy()
         ):
-            return "apply is silent"
+            return APPLY_SILENT
         if self.wal.ticks >= self._wal_ticks_max:
             return "wal is silent"
         if self.wal.ticks >= self._idle_ticks_max and is_wal_stopped():

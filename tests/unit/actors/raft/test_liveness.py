@@ -21,6 +21,7 @@ from structlog.testing import capture_logs
 from tests.unit.actors.memory_cluster import MemoryCluster
 from zetcd.actors.actor import APPLY, RAFT, WAL
 from zetcd.health.aside import CATCHING_UP
+from zetcd.messages.damage import Repairing
 from zetcd.messages.storage import LivenessQuery, LivenessResponse
 from zetcd.runtime.processes.process import is_stopped
 
@@ -141,7 +142,7 @@ def test_wal_and_apply_say_which_process_they_are(cluster: MemoryCluster) -> Non
 def test_the_silence_of_a_snapshot_load_is_no_warning_but_a_later_one_is(cluster):
     follower = cluster.others(cluster.start())[0]
     cluster.advance(1.0)
-    follower.raft._liveness.is_loading = True
+    follower.raft._liveness.load_requested()
     with capture_logs() as said:
         for _ in range(2):
             apply = follower.actors.pop(APPLY)
@@ -150,6 +151,20 @@ def test_the_silence_of_a_snapshot_load_is_no_warning_but_a_later_one_is(cluster
             cluster.advance(1.0)
     levels = [each["log_level"] for each in said if each["event"] == "ineligible for leadership"]
     assert levels == ["info", "warning"]
+
+
+def test_a_snapshot_load_hides_no_other_cause_of_ineligibility(cluster):
+    follower = cluster.others(cluster.start())[0]
+    cluster.advance(1.0)
+    follower.actors.pop(APPLY)
+    follower.raft._liveness.load_requested()
+    follower.raft._liveness.set_repairing(Repairing("log"))
+    with capture_logs() as said:
+        cluster.advance(0.3)
+    lines = [each for each in said if each["event"] == "ineligible for leadership"]
+    assert [(each["log_level"], each["reason"]) for each in lines] == [
+        ("warning", "it repairs its log")
+    ]
 
 
 def test_slow_batches_are_logged_only_after_a_catch_up(tmp_path):
