@@ -7,7 +7,7 @@ back-off never increases.
 from __future__ import annotations
 
 import asyncio
-from typing import Final
+from typing import Final, NamedTuple
 
 from zetcd.runtime.peers.routes import Destination
 
@@ -22,20 +22,26 @@ _DESTINATIONS_MAX: Final = 256
 _LASTING_REFUSALS: Final = 7
 
 
+class _Pause(NamedTuple):
+    #: The time of the next attempt, on the event loop's clock.
+    not_before: float = 0.0
+    seconds: float = 0.0
+    #: The number of refusals since the destination's port was last closed.
+    refusals: int = 0
+
+
 class ReconnectBackoff:
     """Tracks the reconnect back-off for each destination."""
 
     def __init__(self) -> None:
-        #: Maps each destination to the time of its next attempt (on the event loop's clock), its current back-off,
-        #: and the number of refusals since its port was last closed.
-        self._pauses: dict[Destination, tuple[float, float, int]] = {}
+        self._pauses: dict[Destination, _Pause] = {}
 
     def keeps_refusing(self, destination: Destination) -> bool:
-        return self._pauses.get(destination, (0.0, 0.0, 0))[2] >= _LASTING_REFUSALS
+        return self._pauses.get(destination, _Pause()).refusals >= _LASTING_REFUSALS
 
     async def wait(self, destination: Destination) -> None:
         """Wait until the back-off for the destination has elapsed."""
-        not_before, _, _ = self._pauses.get(destination, (0.0, 0.0, 0))
+        not_before = self._pauses.get(destination, _Pause()).not_before
         loop = asyncio.get_running_loop()
         # Sleep again if the timer fires early. Otherwise, `record_disconnect` would assume that another connection had
         # set the current back-off.
@@ -55,13 +61,15 @@ class ReconnectBackoff:
             self._pauses.pop(destination, None)
             return
         now = asyncio.get_running_loop().time()
-        not_before, pause, refusals = self._pauses.get(destination, (0.0, 0.0, 0))
-        if now < not_before:
+        last = self._pauses.get(destination, _Pause())
+        if now < last.not_before:
             # Another connection has just been refused, and has already set the back-off.
             return
         self._pauses.pop(destination, None)
         longest = _CLOSED_SECONDS_MAX if is_closed else _PAUSE_SECONDS_MAX
-        pause = min(max(_PAUSE_SECONDS_MIN, 2 * pause), longest)
+        pause = min(max(_PAUSE_SECONDS_MIN, 2 * last.seconds), longest)
         if len(self._pauses) >= _DESTINATIONS_MAX:
             del self._pauses[next(iter(self._pauses))]
-        self._pauses[destination] = (now + pause, pause, 0 if is_closed else refusals + 1)
+        self._pauses[destination] = _Pause(
+            now + pause, pause, 0 if is_closed else last.refusals + 1
+        )

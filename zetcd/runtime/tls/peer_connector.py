@@ -33,6 +33,13 @@ class Refused(Exception):
     """Raised when a peer connection is rejected. The message gives the reason."""
 
 
+class ClosedByPeer(Refused):
+    """The peer closed a new connection without giving a reason, as it also does while it starts or stops."""
+
+    def __init__(self, cause: Exception | None = None) -> None:
+        super().__init__(f"{CLOSED_BY_PEER} ({cause})" if cause else CLOSED_BY_PEER)
+
+
 class PeerConnector:
     """Opens a relay's outgoing connections to other members."""
 
@@ -114,7 +121,7 @@ class PeerConnector:
                 raise Refused(reason or NOT_A_MEMBER)  # noqa: TRY301 - ends the connection below
             return await self._hosts.exchange(far)
         except ConnectionError as error:
-            raise Refused(CLOSED_BY_PEER) from error
+            raise ClosedByPeer from error
         except BaseException:
             transport.abort()
             raise

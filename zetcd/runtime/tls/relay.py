@@ -55,8 +55,8 @@ from zetcd.runtime.tls.contexts import (
 )
 from zetcd.runtime.tls.handshakes import SHUTDOWN_SECONDS, hint_of
 from zetcd.runtime.tls.peer_connector import (
-    CLOSED_BY_PEER,
     NOT_A_MEMBER,
+    ClosedByPeer,
     PeerConnector,
     Refused,
     channel_of,
@@ -385,14 +385,12 @@ class PeerRelay:
             is_refusal = not end.bytes_in and not end.is_finishing
             self._backoff.record_disconnect(destination, is_refusal=is_refusal)
             if is_refusal:
-                self._warn_of(
-                    destination, f"{CLOSED_BY_PEER} ({error})" if error else CLOSED_BY_PEER
-                )
+                self._warn_of(destination, ClosedByPeer(error))
         if self._drained is not None and not self._ends and not self._drained.done():
             self._drained.set_result(None)
 
     def _warn_of(self, destination: Destination, error: BaseException | str) -> None:
-        if CLOSED_BY_PEER in str(error) and not self._backoff.keeps_refusing(destination):
+        if isinstance(error, ClosedByPeer) and not self._backoff.keeps_refusing(destination):
             return
         where = f"{destination.host}:{destination.port}"
         if isinstance(error, ssl.SSLCertVerificationError):
