@@ -43,6 +43,7 @@ from zetcd.offline.new_history import dismiss
 from zetcd.offline.owner import give_to_owner_of, outermost_new
 from zetcd.offline.restore import restore, restore_standby, size_note
 from zetcd.offline.stopped import defragment, export
+from zetcd.runtime.files.disk_errors import THEN_RESTART
 from zetcd.runtime.files.etcd_files import record_import
 
 _FILE: Final = click.Path(path_type=Path, dir_okay=False)
@@ -542,8 +543,7 @@ def run(arguments: list[str]) -> int:
     try:
         root.main(normalize_arguments(root, arguments), prog_name="zetcdutl", standalone_mode=False)
     except ZetcdError as error:
-        # The advice for a failed disk write is worded for a running member.
-        text = cause_of(error).replace(", then restart the member", ", then run the command again")
+        text = cause_of(error).replace(THEN_RESTART, ", then run the command again")
         sys.stderr.write(f"Error: {text}\n")
         return int(error.exit_code or ExitCode.FAILED)
     except click.exceptions.NoArgsIsHelpError as error:

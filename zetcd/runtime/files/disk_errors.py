@@ -7,11 +7,13 @@ import os
 from typing import Final
 
 _ADVICE: Final = {
-    errno.ENOSPC: "free up disk space, then restart the member",
-    errno.EDQUOT: "increase the disk quota or free up disk space, then restart the member",
-    errno.EFBIG: "increase the file size limit (ulimit -f, LimitFSIZE=), then restart the member",
-    errno.EROFS: "check the kernel log for the cause, remount the file system read-write, then restart the member",
+    errno.ENOSPC: "free up disk space",
+    errno.EDQUOT: "increase the disk quota or free up disk space",
+    errno.EFBIG: "increase the file size limit (ulimit -f, LimitFSIZE=)",
+    errno.EROFS: "check the kernel log for the cause, remount the file system read-write",
 }
+#: The last step of all advice. Offline commands share the code of a member, and substitute their own step.
+THEN_RESTART: Final = ", then restart the member"
 
 
 def is_out_of_space(error: OSError) -> bool:
@@ -22,7 +24,7 @@ def is_out_of_space(error: OSError) -> bool:
 def describe_error(error: OSError) -> str:
     """Return the error message, followed by a suggested fix if one is known."""
     advice = _ADVICE.get(error.errno or 0)
-    return f"{error}; {advice}" if advice else str(error)
+    return f"{error}; {advice}{THEN_RESTART}" if advice else str(error)
 
 
 def no_space_error(path: str, wanted_bytes: int, free_bytes: int) -> OSError:
