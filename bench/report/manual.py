@@ -2,14 +2,16 @@
 
 from __future__ import annotations
 
+import math
 from collections.abc import Iterator
+from functools import partial
 
 from bench.curve import EVERYDAY_RATES
 from bench.fsync import WORKLOADS
-from bench.report.curve import SYSTEMS, curve_tables
+from bench.report.curve import SYSTEMS, compare, curve_tables, curves_of, figure_at
 from bench.report.disks import disk_blocks
 from bench.report.fsync import fsync_table, ratios_of
-from bench.report.markdown import Row, for_both, markdown
+from bench.report.markdown import Row, for_both, markdown, markdown_rows
 from bench.report.tables import NAMES, NOTHING, number
 from bench.results import Session
 from bench.summary import lines_of
@@ -29,7 +31,7 @@ def blocks_of(session: Session) -> dict[str, str]:
     if session.sweep:
         return disk_blocks(session)
     if session.curve:
-        return _curve_blocks(session)
+        return _curve_blocks(session) | _busy_put_blocks(session)
     columns = ("Calls per second", *(NAMES[each] for each in _PROTOCOLS))
     return {"protocols": markdown(columns, _protocol_rows(session))}
 
@@ -48,6 +50,24 @@ def _curve_blocks(session: Session) -> dict[str, str]:
         "latency": markdown(columns, latencies),
         "throughput": markdown((*labels, *SYSTEMS), rows.get("rates", ()), len(labels)),
     }
+
+
+def _busy_put_blocks(session: Session) -> dict[str, str]:
+    """Return the README's row for puts at the middle rate, and its sentence about a single member."""
+    rate, curves = EVERYDAY_RATES[1], curves_of(session.curve)
+    reading = partial(figure_at, rate, "p50_ms")
+    three, one = (compare(curves.get((each, "put"), ()), reading) for each in ("three", "one"))
+    blocks = {}
+    if None not in three:
+        cells = ("failed" if each == math.inf else number(each) for each in three)
+        label = f"Median put at {rate} per second on fast disks, ms"
+        blocks["overview/busy"] = markdown_rows([(label, "all", *cells)])
+    if one.etcd and one.zetcd and math.inf not in one:
+        blocks["one-member"] = (
+            f"The three members share {session.machine.get('cores', '?')} cores; with one member, "
+            f"the put at {rate} per second takes {one.zetcd / one.etcd:.1f} times as long as etcd's."
+        )
+    return blocks
 
 
 def _protocol_rows(session: Session) -> Iterator[Row]:

@@ -3,7 +3,7 @@
 Each part of a run writes a summary that contains named Markdown blocks. In README.md and docs/performance.md, each
 block is inserted between the markers ``<!-- bench: NAME -->`` and ``<!-- bench: end -->``. Blocks named ``NAME/PART``
 follow the block ``NAME``, so that several parts can share one pair of markers. The blocks ``overview`` are
-the rows of the README's table.
+the rows of the README's table, and ``one-member`` is the sentence below it.
 """
 
 from __future__ import annotations
@@ -177,6 +177,8 @@ def documents(root: Path) -> dict[Path, str]:
         marker = name.partition("/")[0]
         blocks[marker] = f"{blocks.get(marker, '')}\n\n{blocks[name]}".lstrip()
     blocks["overview"] = _overview(parts, blocks.get("overview", ""))
+    if sentence := blocks.get("one-member"):
+        blocks["overview"] += f"\n\n{sentence}"
     blocks["commands"] = _commands(parts)
     blocks["caption"] = _caption(summaries[each] for each in _PANELS if each in summaries)
     texts = {root / name: replaced((root / name).read_text(), blocks, name) for name in _DOCUMENTS}

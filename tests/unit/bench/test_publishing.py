@@ -16,7 +16,7 @@ from bench.report.publishing import (
     save_blocks,
     write_summary,
 )
-from bench.results import Session
+from bench.results import CurvePoint, Session
 from bench.sweep.run import overloads
 from tests.unit.bench.samples import curve, published, session
 
@@ -85,6 +85,20 @@ def test_each_row_of_the_readme_names_the_clients_that_it_counts() -> None:
         "| Median put with 100 IOPS on all disks, ms | all | 2.00 | 2.00 |",
         "| Median put with healthy disks, ms | all | 2.00 | 2.00 |",
     ]
+
+
+def test_the_readme_gives_the_busy_put_and_the_ratio_of_one_member(root: Path) -> None:
+    alone = [
+        CurvePoint(system, "one", 0, "put", rate=500, p50_ms=median, p99_ms=9)
+        for system, median in (("etcd", 2), ("zetcd", 3))
+    ]
+    made = Session("", "", {"cores": "2"}, curve=curve() + alone)
+    write_summary(made, blocks_of(made), root / "run/curve")
+    publish(root / "run", root)
+    row, sentence = (root / "README.md").read_text().split("\n\n")[1:3]
+    assert row.endswith("500 per second on fast disks, ms | all | 2.50 | 5.00 |")
+    assert "share 2 cores" in sentence
+    assert "1.5 times" in sentence
 
 
 def test_only_a_complete_sweep_at_the_light_load_is_published() -> None:
