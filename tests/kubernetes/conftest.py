@@ -74,14 +74,24 @@ class Released(NamedTuple):
 
 
 @pytest.fixture
-def released(rig, tmp_path):
+def sources_of(tmp_path):
+    """Return a function that extracts a release's commit, and returns the directory."""
+
+    def extract(release):
+        with open_archive(revision=RELEASES[release]) as archive:
+            archive.extraction_filter = getattr(tarfile, "fully_trusted_filter", None)
+            archive.extractall(tmp_path / release)
+        return tmp_path / release
+
+    return extract
+
+
+@pytest.fixture
+def released(rig, sources_of):
     """Return a function that builds a release's charts and image from its commit."""
 
     def make(release):
-        sources = tmp_path / release
-        with open_archive(revision=RELEASES[release]) as archive:
-            archive.extraction_filter = getattr(tarfile, "fully_trusted_filter", None)
-            archive.extractall(sources)
+        sources = sources_of(release)
         return Released(sources / "charts", rig.load_image(rig.images.released(release, sources)))
 
     return make

@@ -14,13 +14,15 @@ import pytest
 import yaml
 
 from bench.peers.build import BuildUnavailable, build_program
-from tests.kubernetes.rig.cluster import ETCD, ZETCD, Rig
+from tests.compatibility.record import PREVIOUS_RELEASE
+from tests.kubernetes.rig.cluster import ETCD, SOCKETS_PATCH, ZETCD, Rig, with_tag
 from tests.kubernetes.rig.images import KUBEADM_TAG, REGISTRY
 from tests.kubernetes.rig.network import address_of
 from tests.kubernetes.rig.programs import PROJECT, all_at_once
 from tests.kubernetes.rig.waiting import until
 from tests.kubernetes.rig.writer import Writer
 from tests.manual.blocks import DOCS, chapters
+from zetcd import __version__
 
 pytestmark = pytest.mark.kubernetes
 
@@ -30,7 +32,7 @@ _PRELUDE = """export KUBECONFIG=/etc/kubernetes/admin.conf
 scp() { cp "$1" "/rig/${2%%:*}/lib/${2#*:/var/lib/}"; }
 """
 #: The same image under a later tag.
-_UPGRADED = {"local": ZETCD["local"] | {"imageTag": f"{KUBEADM_TAG}.1"}}
+_UPGRADED = with_tag(f"{KUBEADM_TAG}.1")
 
 
 def image_of(etcd):
@@ -267,10 +269,14 @@ def upgrade(rig, names):
     for name in names:
         tag = ("ctr", "-n", "k8s.io", "images", "tag", image_of(ZETCD), image_of(_UPGRADED))
         rig.machine(name).run(*tag)
-    tell_kubeadm(rig, _UPGRADED)
-    Shells(rig, names, ZETCD, _UPGRADED).type(*PAGE["Upgrade"])
+    change_image(rig, names, _UPGRADED)
+
+
+def change_image(rig, names, etcd):
+    tell_kubeadm(rig, etcd)
+    Shells(rig, names, ZETCD, etcd).type(*PAGE["Upgrade"])
     pods = rig.list("pods", "--namespace=kube-system", "--selector=component=etcd")
-    assert [e["spec"]["containers"][0]["image"] for e in pods] == [image_of(_UPGRADED)] * len(names)
+    assert [e["spec"]["containers"][0]["image"] for e in pods] == [image_of(etcd)] * len(names)
 
 
 def tell_kubeadm(rig, etcd):
@@ -325,6 +331,49 @@ def test_a_control_plane_moves_from_etcd_grows_is_restored_and_upgraded_and_move
         measured("upgrade", upgrade, names)
         measured("back to etcd", move, names, _UPGRADED, ETCD)
         assert not any(is_zetcd(rig.machine(name)) for name in names)
+        client.check(apiservers)
+    finally:
+        client.stop()
+
+
+@pytest.fixture
+def on_previous(new_rig, sources_of):
+    """Yield a separate rig with a three-node control plane that the previous release has founded."""
+    rig = new_rig("kubeadm")
+    try:
+        rig.start(earlier=(PREVIOUS_RELEASE, sources_of(PREVIOUS_RELEASE)), nodes=())
+        rig.join_control_plane("control2")
+        rig.join_control_plane("control3")
+        yield rig
+    finally:
+        rig.remove()
+
+
+def release_at(machine):
+    metrics = machine.run("curl", "-sf", "http://127.0.0.1:2381/metrics").stdout
+    return re.search(r'^zetcd_build_info.*[{,]version="(.*?)"', metrics, re.MULTILINE)[1]
+
+
+def test_a_control_plane_and_its_members_go_up_and_back(on_previous, tmp_path):
+    rig, names = on_previous, ["control1", "control2", "control3"]
+    machines = list(map(rig.machine, names))
+    apiservers = [f"https://{address_of(name)}:6443" for name in names]
+    assert {release_at(each) for each in machines} == {PREVIOUS_RELEASE}
+    assert all(map(sockets_in_data_directory, machines))
+    files = admin_files(rig, tmp_path)
+    client = Writer(rig, tmp_path, apiservers, files, program="apiserver_client")
+    try:
+        with archiving(rig) as await_key:
+            Shells(rig, names, ZETCD, ZETCD).type(*PAGE[SOCKETS_PATCH])
+            for release in (__version__, PREVIOUS_RELEASE, __version__):
+                client.await_writes()
+                began = time.time()
+                change_image(rig, names, with_tag(KUBEADM_TAG.replace(__version__, release)))
+                client.await_writes()
+                print(f"to {release}: no write for {client.longest_pause(began):.0f} s")
+                assert {release_at(each) for each in machines} == {release}
+                assert not any(map(sockets_in_data_directory, machines))
+                await_key(f"/registry/configmaps/default/{client.acknowledged[-1].key}")
         client.check(apiservers)
     finally:
         client.stop()

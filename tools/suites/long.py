@@ -48,9 +48,9 @@ class Suite(NamedTuple):
 
 #: The gate's other parts do not cover the overlapping tests in these folders.
 _UNCOVERED = "tests/compatibility tests/manual tests/surroundings"
-#: The chart's basic story, and its upgrades from the recent releases.
+#: The chart's basic story, and the upgrades from the previous release under the chart, the operator and kubeadm.
 _OLD = " or ".join(f"0.{minor}.0" for minor in range(3, 10))
-_STORIES = f"three_members_survive or go_up_and_back and not ({_OLD})"
+_STORIES = f"three_members_survive or go_up_back or go_up_and_back and not ({_OLD})"
 LONG_SUITES = (
     Suite("test-overlapping", 12, f"PYTEST='{_UNCOVERED}'", (ROOT, "go")),
     Suite("test-properties", 3),
@@ -88,7 +88,7 @@ LONG_SUITES = (
     Suite("test-install", 4, needs=TOOLCHAINS),
     Suite("test-compose", 5, needs=(*CONTAINERS, "patroni")),
     Suite("test-vm", 8, "MATCH=power_cut", (*CONTAINERS, "mmdebstrap", "qemu-system-x86_64")),
-    Suite("test-kubernetes", 10, f"MATCH='{_STORIES}'", CONTAINERS),
+    Suite("test-kubernetes", 30, f"MATCH='{_STORIES}'", CONTAINERS),
 )
 
 

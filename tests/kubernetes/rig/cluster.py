@@ -27,9 +27,15 @@ NODES = ("node1", "node2", "node3")
 #: The ``etcd`` section of the kubeadm configuration, with one variant for zetcd and one for etcd.
 ZETCD = {"local": {"imageRepository": REGISTRY, "imageTag": KUBEADM_TAG}}
 ETCD = {"local": {"imageRepository": REGISTRY, "imageTag": ETCD_TAG}}
+MEMORY_PATCH, SOCKETS_PATCH = "Keep the store in memory", "Keep sockets out of the data directory"
 _HOST_PROGRAMS = ("unshare", "nsenter", "setpriv", "ip", "apt-get", "dpkg", "micromamba")
 #: Switches to the rig's DNS server, but only inside the program's own mount namespace.
 _WITH_NAMES = 'mount --bind "$0" /etc/resolv.conf; exec "$@"'
+
+
+def with_tag(tag):
+    """Return the ``etcd`` section for another image of the rig."""
+    return {"local": {"imageRepository": REGISTRY, "imageTag": tag}}
 
 
 def obstacle():
@@ -51,6 +57,8 @@ class Rig:
         self._machines = {}
         #: The images for a control plane node, each with the names under which it is imported.
         self._control_images = {}
+        #: The chapters of kubeadm.md whose patches a new control plane node saves.
+        self._patches = (MEMORY_PATCH, SOCKETS_PATCH)
 
     # --- lifecycle --------------------------------------------------------------------------------
 
@@ -59,10 +67,12 @@ class Rig:
         """Whether the rig keeps running after the process that started it exits."""
         return (self.directory / "kept").exists()
 
-    def start(self, *, etcd=None, nodes=NODES, is_kept=False):
+    def start(self, *, etcd=None, earlier=None, nodes=NODES, is_kept=False):
         """Start a control plane and ``nodes``. Always call `remove` afterward, even if startup fails.
 
         To use etcd as the store, pass ``etcd``, a mapping from etcd's program names to their paths.
+        To use an earlier release, pass ``earlier``, which is its version and its source directory. Its nodes get no
+        patch for the sockets.
         """
         download(self._downloads)
         self.remove()
@@ -73,8 +83,13 @@ class Rig:
         (self.directory / "resolv.conf").write_text(f"nameserver {address_of('lan')}\n{servers}\n")
         self.images.directory.mkdir(exist_ok=True)
         self._build_control_images(etcd)
+        store = ETCD if etcd else ZETCD
+        if earlier:
+            image = self.images.released_for_kubeadm(*earlier)
+            self._control_images[image], self._patches = (), (MEMORY_PATCH,)
+            store = with_tag(image.rpartition(":")[2])
         self._boot("lan")
-        self._init(ETCD if etcd else ZETCD)
+        self._init(store)
         self.set_dns_seconds(1)
         self.machine("lan").start_service("coredns", "coredns", "-conf", "/rig/Corefile")
         self.machine("lan").start_service("proxy", *settings.KUBE_PROXY)
@@ -117,7 +132,7 @@ class Rig:
         for image, aliases in self._control_images.items():
             self._import(machine, image, *aliases)
         page = chapters((DOCS / "kubeadm.md").read_text())
-        for title in ("Keep the store in memory", "Keep sockets out of the data directory"):
+        for title in self._patches:
             machine.run("bash", "-ec", page[title][0].script)
         return machine
 

@@ -91,6 +91,11 @@ class Images:
         self._build(name, script, {"/project": (sources, "ro")})
         return name
 
+    def released_for_kubeadm(self, release, sources):
+        """Build the variant of a release's image that replaces etcd's, and return the image name."""
+        self.released(release, sources)
+        return self.export(f"{REGISTRY}/etcd:{API_VERSION}-zetcd.{release}")
+
     def from_wheel(self, name, context):
         """Build the image that replaces etcd's, with the wheel in ``dist/release`` of a build context."""
         self._remove_old_archives()
