@@ -325,7 +325,7 @@ class _Round:
             found = [
                 text
                 for name, before in self._before.items()
-                for text in check_footprints(name, before, after.get(name, {}))
+                for text in check_footprints(name, before, after.get(name, {}), len(after) - 1)
             ]
             if not found or time.monotonic() >= deadline:
                 return iter(found)

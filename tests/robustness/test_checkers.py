@@ -748,6 +748,20 @@ def test_what_an_actor_occupies(after: dict[str, Footprint], is_good: bool) -> N
 
 
 @pytest.mark.parametrize(
+    ("actor", "peers", "fds", "is_good"),
+    [
+        ("wal-0", 4, 49, True),
+        ("wal-0", 4, 53, False),
+        ("wal-0", 2, 45, False),
+        ("raft-0", 4, 45, False),
+    ],
+)
+def test_only_the_wal_actor_may_gain_a_link_to_each_peer(actor, peers, fds, is_good) -> None:
+    before, after = {actor: Footprint(33, 1)}, {actor: Footprint(fds, 1)}
+    assert bool(found(check_footprints("node0", before, after, peers))) is not is_good
+
+
+@pytest.mark.parametrize(
     ("line", "is_good"),
     [
         ('{"event": "ready"}', True),

@@ -19,6 +19,8 @@ _DEFECT: Final = re.compile(r"InvariantViolation|AssertionError|Traceback \(most
 #: Tolerated growth in file descriptors: 5% of the baseline, plus a few for connections that are being replaced.
 _FDS_SHARE: Final = 1.05
 _FDS_MORE: Final = 8
+#: The descriptors of one link to a peer. The wal actor keeps a link to each leader and candidate that it has answered.
+_FDS_PER_LINK: Final = 4
 #: Tolerated memory growth, which allows for the LMDB pages and recent log entries that the round's own traffic adds.
 _RSS_SHARE: Final = 1.3
 _RSS_MORE_BYTES: Final = 64 * 1024 * 1024
@@ -47,7 +49,7 @@ def footprints_of(node: Node) -> dict[str, Footprint]:
 
 
 def check_footprints(
-    name: str, before: Mapping[str, Footprint], after: Mapping[str, Footprint]
+    name: str, before: Mapping[str, Footprint], after: Mapping[str, Footprint], peers: int = 2
 ) -> Iterator[str]:
     """Report the actors of member ``name`` that are missing or use more resources than before the fault."""
     for actor, old in before.items():
@@ -55,7 +57,8 @@ def check_footprints(
         if new is None:
             yield f"{name} has no {actor} any more"
             continue
-        if new.version == old.version and new.fds > old.fds * _FDS_SHARE + _FDS_MORE:
+        links = peers * _FDS_PER_LINK if actor.startswith("wal") else 0
+        if new.version == old.version and new.fds > old.fds * _FDS_SHARE + max(_FDS_MORE, links):
             yield f"{actor} of {name} had {old.fds} descriptors and has {new.fds}"
         if new.rss_bytes > old.rss_bytes * _RSS_SHARE + _RSS_MORE_BYTES:
             yield f"{actor} of {name} had {old.rss_bytes} bytes of memory and has {new.rss_bytes}"
