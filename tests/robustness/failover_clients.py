@@ -8,6 +8,7 @@ import json
 import math
 import time
 from dataclasses import dataclass, field, replace
+from http.client import HTTPException
 
 from bench.peers.build import build_program
 from bench.systems.apiserver import Refusal
@@ -182,11 +183,19 @@ class ConfigMaps(Background):
                     self.created |= _revisions([json.loads(answer)])
                 except Refusal:
                     self.failures += 1
+                except (ConnectionError, HTTPException):
+                    # The apiserver may abort a request at its timeout. The next request opens a new connection.
+                    self.failures += 1
+                    connection.close()
 
     def wait_consistent(self, disasters):
         """Wait until the apiserver accepts writes and has cached all surviving ConfigMaps and no lost ones."""
         goal = len(self.created) + 2
-        wait_until(lambda: len(self.created) >= goal, "the apiserver writes", PATIENCE_SECONDS)
+        wait_until(
+            lambda: self.assert_well() or len(self.created) >= goal,
+            "the apiserver writes",
+            PATIENCE_SECONDS,
+        )
         created = self.created.copy()
         kept = {name: at for name, at in created.items() if not any(e.loses(at) for e in disasters)}
 
