@@ -279,6 +279,14 @@ def change_image(rig, names, etcd):
     assert [e["spec"]["containers"][0]["image"] for e in pods] == [image_of(etcd)] * len(names)
 
 
+def roll_back(rig, names, release):
+    tell_kubeadm(rig, with_tag(KUBEADM_TAG.replace(__version__, release)))
+    (block,) = PAGE["Roll back"]
+    Shells(rig, names, ZETCD, ZETCD).type(
+        block._replace(script=f"RELEASE={release}\n{block.script}")
+    )
+
+
 def tell_kubeadm(rig, etcd):
     where = ("--namespace=kube-system", "configmap", "kubeadm-config")
     found = json.loads(rig.kubectl("get", *where, "--output=json"))["data"]["ClusterConfiguration"]
@@ -368,7 +376,10 @@ def test_a_control_plane_and_its_members_go_up_and_back(on_previous, tmp_path):
             for release in (__version__, PREVIOUS_RELEASE, __version__):
                 client.await_writes()
                 began = time.time()
-                change_image(rig, names, with_tag(KUBEADM_TAG.replace(__version__, release)))
+                if release == __version__:
+                    change_image(rig, names, ZETCD)
+                else:
+                    roll_back(rig, names, release)
                 client.await_writes()
                 print(f"to {release}: no write for {client.longest_pause(began):.0f} s")
                 assert {release_at(each) for each in machines} == {release}
