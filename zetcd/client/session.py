@@ -69,7 +69,6 @@ from zetcd.errors import (
     RetryClass,
     SessionExpired,
     Stopped,
-    Unhealthy,
     UnknownMessage,
     ZetcdError,
     from_wire,
@@ -86,7 +85,6 @@ from zetcd.messages.client import (
     pack_frame,
     unpack_header,
 )
-from zetcd.messages.cluster import REBUILDING
 from zetcd.messages.codec import encode
 from zetcd.messages.kv import RangeResponse
 from zetcd.messages.watch import WatchCreateRequest, WatchResponse
@@ -349,11 +347,6 @@ class ClientSession:
         if self.state is not SessionState.CONNECTING:
             return
         self.welcome = welcome = decode_welcome(body)
-        has_untried = self._reconnects.failures < len(self.options.endpoints) - 1
-        # The etcd API's transport lists a rebuild among the features. Calls would wait for it to end.
-        if has_untried and REBUILDING in welcome.features:
-            self._end_connection(NotConnected(f"{self._endpoint}: {REBUILDING}"), now)
-            return
         self._inflight_max = max(welcome.requests_inflight_max, 1)
         ping_interval = welcome.ping_interval_ms / 1000 or self.options.ping_interval
         self._liveness = Liveness(ping_interval, welcome.dead_after_ms / 1000, now)
@@ -658,10 +651,8 @@ class ClientSession:
 
         Unless a lease is at stake, wait for the writes in flight first, since the member may only be slow.
         """
-        endpoints_count = len(self.options.endpoints)
-        is_searching = isinstance(error, Unhealthy) and self.connections_count < endpoints_count
-        is_too_soon = self._liveness.is_new(now) and not is_searching
-        if self.state is not SessionState.READY or endpoints_count < 2 or is_too_soon:
+        is_ready = self.state is SessionState.READY
+        if not is_ready or len(self.options.endpoints) < 2 or self._liveness.is_new(now):
             return
         if is_urgent or not self._has_inflight_write():
             self._end_connection(NotConnected(f"{self._endpoint}: {error}"), now)

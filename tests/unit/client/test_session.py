@@ -2,7 +2,7 @@ from __future__ import annotations
 
 import pytest
 
-from tests.unit.client.dialogue import ENDPOINTS, Dialogue
+from tests.unit.client.dialogue import Dialogue
 from tests.unit.client.scripted_server import welcome
 from zetcd.client.session import SessionState
 from zetcd.errors import (
@@ -16,13 +16,12 @@ from zetcd.errors import (
     RequestTooLarge,
     SessionExpired,
     Timeout,
-    Unhealthy,
     UnknownMessage,
     UnknownOutcome,
     UnsupportedVersion,
 )
 from zetcd.messages.client import HEADER_BYTES, ClientHello, FrameType, GoAway, pack_frame
-from zetcd.messages.cluster import REBUILDING, MoveLeaderRequest
+from zetcd.messages.cluster import MoveLeaderRequest
 from zetcd.messages.kv import (
     KeyValue,
     PutRequest,
@@ -508,27 +507,3 @@ def test_a_first_endpoint_that_never_answers_is_named_at_the_deadline() -> None:
     dialogue.wait(0.5)
     with pytest.raises(NotConnected, match="tcp://a:1: no response yet"):
         call.unwrap()
-
-
-@pytest.mark.parametrize("error", [Unhealthy(), NoLeader()])
-def test_only_a_first_pass_over_unhealthy_members_leaves_a_new_session(error) -> None:
-    dialogue = Dialogue(retry_pause_max=0.01)
-    dialogue.call(PUT)
-    for _ in range(30):
-        if dialogue.session.state is SessionState.CONNECTING:
-            dialogue.connect()
-        for each in dialogue.sent():
-            if each.type is FrameType.REQ:
-                dialogue.refuse(each.request_id, error)
-        dialogue.wait(0.02)
-    assert dialogue.session.connections_count == (3 if isinstance(error, Unhealthy) else 1)
-
-
-@pytest.mark.parametrize("count", [1, 2, 3])
-def test_a_rebuilding_member_gets_calls_only_if_no_other_endpoint_is_left(count) -> None:
-    dialogue = Dialogue(ENDPOINTS[:count])
-    dialogue.call(PUT)
-    for endpoint in ENDPOINTS[:count]:
-        assert (dialogue.endpoint, dialogue.sent_kinds()) == (endpoint, [FrameType.HELLO])
-        dialogue.connect(welcome(features=(REBUILDING,)))
-    assert dialogue.sent_kinds() == [FrameType.REQ]

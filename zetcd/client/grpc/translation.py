@@ -77,7 +77,6 @@ from zetcd.messages.client import (
     unpack_header,
 )
 from zetcd.messages.cluster import (
-    REBUILDING,
     SnapshotReadRequest,
     SnapshotReadResponse,
     StatusRequest,
@@ -475,12 +474,11 @@ class GrpcAdapter:
         header = dict(read_fields(response)).get(1, b"")
         assert isinstance(header, bytes)
         ids = dict(read_fields(header))
-        rebuilding = (REBUILDING,) if REBUILDING in status.errors else ()
         welcome = Welcome(
             minor=0,
             # Advertise the limit-related features, so that requests that use them reach `_request` and are rejected
             # with a helpful error.
-            features=(NEED_LEADER, WRITE_RATE, BUDGETS, *rebuilding),
+            features=(NEED_LEADER, WRITE_RATE, BUDGETS),
             cluster_id=cast(int, ids.get(1, 0)),
             member_id=cast(int, ids.get(2, 0)),
             member_name="",

@@ -38,7 +38,7 @@ from zetcd.messages.client import (
     pack_frame,
     unpack_header,
 )
-from zetcd.messages.cluster import REBUILDING, SnapshotReadRequest, SnapshotReadResponse
+from zetcd.messages.cluster import SnapshotReadRequest, SnapshotReadResponse
 from zetcd.messages.codec import decoder_of, encode
 from zetcd.messages.kv import PutRequest, PutResponse, PutTTLRequest
 from zetcd.messages.watch import (
@@ -392,12 +392,3 @@ def test_a_write_gets_its_answer_from_a_server_that_leaves() -> None:
     answer = member.frames.pop(0)
     assert (unpack_header(answer).type, unpack_header(answer).request_id) == (FrameType.RES, 5)
     assert member.heard(GoAway, FrameType.GOAWAY).first_unread_id == 6
-
-
-@pytest.mark.parametrize("error", [REBUILDING, "etcdserver: no leader"])
-def test_the_session_is_told_of_a_rebuild(error) -> None:
-    member = Member()
-    member.say(FrameType.HELLO, 0, ClientHello())
-    member.answer(pb.StatusResponse(header=HEADER, errors=[error]))
-    features = member.heard(Welcome, FrameType.WELCOME).features
-    assert (REBUILDING in features) == (error == REBUILDING)
