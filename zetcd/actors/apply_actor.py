@@ -140,6 +140,8 @@ _HANDLED_IN_PAUSE: Final = (StorageApply, LivenessQuery, LeaderQuery, LeaderInfo
 _SIZE_PAUSE: Final = 500
 #: The maximum age of the cached store size, which is reported to users and used in the health verdict.
 _SIZE_SECONDS_MAX: Final = 5.0
+#: If a catch-up lasts longer than this, its slow batches are logged, because they may be why it does not end.
+_CATCH_UP_SECONDS: Final = 60.0
 _OS_FILES: Final = OSFileSystem()
 
 
@@ -221,7 +223,8 @@ class ApplyActor(Actor):
         #: The committed entries that have not been applied yet, in log order.
         self._entries: deque[LogEntry] = deque()
         self._committed: Index = 0
-        self._is_catching_up = False
+        #: The time until which a catch-up excuses slow batches.
+        self._excused_until = 0.0
         self._keys = keys
         self._encryption = encryption_of(config, backend, keys, self.clock.now)
         proposer = Proposer(config, self.mailbox, self._encryption)
@@ -294,7 +297,8 @@ class ApplyActor(Actor):
         )
 
     def _record_catch_up(self, aside: StepAside) -> None:
-        self._is_catching_up = aside.reason == CATCHING_UP
+        is_catching_up = aside.reason == CATCHING_UP
+        self._excused_until = self.clock.now() + _CATCH_UP_SECONDS if is_catching_up else 0.0
 
     # --- event loop -------------------------------------------------------------------------------
 
@@ -314,7 +318,7 @@ class ApplyActor(Actor):
         if neighbour == RAFT:
             # After a restart, the raft actor resends all entries that have not been applied to the store.
             self._entries.clear()
-            self._is_catching_up = False
+            self._excused_until = 0.0
             self.mailbox.send(
                 RAFT,
                 ApplyState(
@@ -505,7 +509,7 @@ class ApplyActor(Actor):
         self._metrics.applied(output.counts, seconds, is_slow=seconds > expected)
         # A replay and a catch-up use large transactions on purpose, and have log lines of their own.
         is_replay = not self.is_ready and self._applier.state.consistent_index < self._committed
-        if seconds > expected and not (is_replay or self._is_catching_up):
+        if seconds > expected and not (is_replay or began < self._excused_until):
             log_slow_apply(wanted, output, seconds, expected)
         if self._long_entry.is_large and not self.is_draining:
             # Free the memory first, because a large response is copied when it is sent to the gateway.

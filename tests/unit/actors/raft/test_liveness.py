@@ -167,7 +167,8 @@ def test_a_snapshot_load_hides_no_other_cause_of_ineligibility(cluster):
     ]
 
 
-def test_slow_batches_are_logged_only_after_a_catch_up(tmp_path):
+@pytest.mark.parametrize("ends", [True, False])
+def test_slow_batches_are_logged_only_once_a_catch_up_has_ended_or_lasts_long(tmp_path, ends):
     with closing(MemoryCluster(tmp_path)) as cluster:
         leader = cluster.start()
         follower = cluster.others(leader)[0]
@@ -177,9 +178,12 @@ def test_slow_batches_are_logged_only_after_a_catch_up(tmp_path):
         follower.start(APPLY)
         cluster.advance(1.0)
         with capture_logs() as said:
-            for reason, key in ((CATCHING_UP, b"during"), ("", b"after")):
-                follower.raft._aside._announce(reason)
-                leader.put(key)
-                cluster.advance(0.5)
+            follower.raft._aside._announce(CATCHING_UP)
+            leader.put(b"during")
+            cluster.advance(0.5 if ends else 61.0)
+            if ends:
+                follower.raft._aside._announce("")
+            leader.put(b"after")
+            cluster.advance(0.5)
     slow = [each["request"] for each in said if each["event"] == "apply request took too long"]
     assert ["after" in each for each in slow] == [True]
