@@ -174,6 +174,7 @@ def build(setting: ActorContext) -> tuple[Actor, Sequence[Pollable]]:
     keys = native_keys(config)
     if keys is not None:
         poll_in_background(keys.reload_if_changed)
+    options = gateway_options(config, address, mailbox.incarnation, Memory().limit_bytes())
     try:
         socket = ZmqClientSocket(
             setting.context,
@@ -181,12 +182,12 @@ def build(setting: ActorContext) -> tuple[Actor, Sequence[Pollable]]:
             frame_bytes_max=config.gateway.frame_bytes_max,
             handshake_seconds=config.gateway.handshake_timeout,
             keys=keys,
+            dead_after_seconds=options.dead_after_seconds,
         )
     except zmq.ZMQError as error:
         if error.errno == zmq.EADDRINUSE:
             raise PortInUse(f"listen-native-client-urls {' or '.join(urls)}") from error
         raise
-    options = gateway_options(config, address, mailbox.incarnation, Memory().limit_bytes())
     core = NativeGateway(
         options,
         setting.clock.now(),

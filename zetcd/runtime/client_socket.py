@@ -47,8 +47,8 @@ _BACKLOG_CONNECTIONS: Final = 4_096
 _KEEPALIVE_IDLE_SECONDS: Final = 30
 _KEEPALIVE_INTERVAL_SECONDS: Final = 10
 _KEEPALIVE_PROBES: Final = 3
-#: A connection is closed if its outgoing data remains undelivered for this long. TCP does not send keepalive probes
-#: while data is pending.
+#: A connection is closed if its outgoing data remains undelivered for this long, unless sessions may be silent for
+#: longer. TCP does not send keepalive probes while data is pending.
 _UNSENT_MS_MAX: Final = 60_000
 
 #: The type byte of a session's first frame.
@@ -118,6 +118,7 @@ class ZmqClientSocket:
         frame_bytes_max: int,
         handshake_seconds: float = 5.0,
         keys: NativeKeys | None = None,
+        dead_after_seconds: float = 0.0,
     ) -> None:
         """Bind ``urls``.
 
@@ -129,6 +130,8 @@ class ZmqClientSocket:
             handshake_seconds: how long a client has to complete the ZMTP handshake before it is disconnected. This
                 protects against Slowloris attacks.
             keys: the keys that determine who may connect, or None to accept all clients without encryption.
+            dead_after_seconds: how long a session may be silent. TCP must not give up sooner, because a congested link
+                can starve one connection for minutes.
 
         Raises:
             zmq.ZMQError: a URL is already in use or is malformed, as indicated by ``errno``.
@@ -142,7 +145,7 @@ class ZmqClientSocket:
         socket.setsockopt(zmq.MAXMSGSIZE, frame_bytes_max)
         socket.setsockopt(zmq.HANDSHAKE_IVL, int(handshake_seconds * 1000))
         socket.setsockopt(zmq.BACKLOG, _BACKLOG_CONNECTIONS)
-        socket.setsockopt(zmq.TCP_MAXRT, _UNSENT_MS_MAX)
+        socket.setsockopt(zmq.TCP_MAXRT, max(_UNSENT_MS_MAX, int(dead_after_seconds * 1000)))
         socket.setsockopt(zmq.TCP_KEEPALIVE, 1)
         socket.setsockopt(zmq.TCP_KEEPALIVE_IDLE, _KEEPALIVE_IDLE_SECONDS)
         socket.setsockopt(zmq.TCP_KEEPALIVE_INTVL, _KEEPALIVE_INTERVAL_SECONDS)

@@ -181,6 +181,15 @@ def test_tcp_finds_dead_clients_because_a_heartbeat_could_abort_libzmq(
     assert server.inbox.getsockopt(zmq.TCP_MAXRT) > 0
 
 
+@pytest.mark.parametrize(("dead_after", "unsent_ms"), [(6.0, 60_000), (1_800.0, 1_800_000)])
+def test_tcp_does_not_give_up_before_a_session_would(dead_after, unsent_ms) -> None:
+    with zmq.Context() as context:
+        server = ZmqClientSocket(context, [], frame_bytes_max=1_024, dead_after_seconds=dead_after)
+        found = server.inbox.getsockopt(zmq.TCP_MAXRT)
+        server.close()
+    assert found == unsent_ms
+
+
 def test_a_closed_connection_is_reported_after_its_last_message(
     server: ZmqClientSocket, clients: Clients
 ) -> None:
