@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from hypothesis import given
+from hypothesis import example, given
 from hypothesis import strategies as st
 
 from zetcd.gateway.transport.grpc.timers import TimerWheel
@@ -30,6 +30,8 @@ def test_removed_items_are_neither_due_nor_next() -> None:
     st.lists(st.floats(0, 200_000), min_size=1, max_size=50),
     st.floats(0, 1_000_000),
 )
+@example([3600.0], 4592.357707851786)
+@example([59.99], 0.04)
 def test_items_fall_due_after_their_time_and_soon(distances: list[float], start: float) -> None:
     wheel: TimerWheel[float] = TimerWheel()
     for key, distance in enumerate(distances):
@@ -40,7 +42,9 @@ def test_items_fall_due_after_their_time_and_soon(distances: list[float], start:
         due = wheel.take_due(now)
         assert due
         for at in due:
-            grain = 0.11 if at - start < 60 else 2 if at - start < 3600 else 61
+            # The wheel chooses the grain from slot numbers, which can be up to two slots further apart.
+            distance = at - start + 0.1
+            grain = 0.11 if distance < 60 else 2 if distance < 3600 else 61
             assert at <= now + 0.001
             assert now <= at + grain
         taken += due
