@@ -56,6 +56,11 @@ def figure_at(rate: int, field: str, points: Points) -> float | None:
     return next(found, None)
 
 
+def figure_cell(figure: float | None) -> str:
+    """Format a result of `figure_at` for a table."""
+    return "failed" if figure == math.inf else number(figure)
+
+
 def highest_rate(points: Points) -> float:
     """Return the rate at which p99 latency reaches the limit, or 0 if no data point is below the limit.
 
@@ -112,9 +117,7 @@ def _latency_rows(points: Points) -> Iterator[tuple[str, ...]]:
         has_all_rates = setup == "three" and kind != "kubernetes"
         for rate in EVERYDAY_RATES if has_all_rates else EVERYDAY_RATES[1:2]:
             both = [compare(own, partial(figure_at, rate, each)) for each in ("p50_ms", "p99_ms")]
-            cells = (
-                "failed" if each == math.inf else number(each) for pair in both for each in pair
-            )
+            cells = (figure_cell(each) for pair in both for each in pair)
             yield (SETUPS[setup].title, KINDS[kind], f"{rate:,}", *cells)
 
 

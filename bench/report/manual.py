@@ -8,7 +8,7 @@ from functools import partial
 
 from bench.curve import EVERYDAY_RATES
 from bench.fsync import WORKLOADS
-from bench.report.curve import SYSTEMS, compare, curve_tables, curves_of, figure_at
+from bench.report.curve import SYSTEMS, compare, curve_tables, curves_of, figure_at, figure_cell
 from bench.report.disks import disk_blocks
 from bench.report.fsync import fsync_table, ratios_of
 from bench.report.markdown import Row, for_both, markdown, markdown_rows
@@ -59,9 +59,8 @@ def _busy_put_blocks(session: Session) -> dict[str, str]:
     three, one = (compare(curves.get((each, "put"), ()), reading) for each in ("three", "one"))
     blocks = {}
     if None not in three:
-        cells = ("failed" if each == math.inf else number(each) for each in three)
         label = f"Median put at {rate} per second on fast disks, ms"
-        blocks["overview/busy"] = markdown_rows([(label, "all", *cells)])
+        blocks["overview/busy"] = markdown_rows([(label, "all", *map(figure_cell, three))])
     if one.etcd and one.zetcd and math.inf not in one:
         blocks["one-member"] = (
             f"The three members share {session.machine.get('cores', '?')} cores; with one member, "
