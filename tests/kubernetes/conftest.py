@@ -6,7 +6,6 @@ remove it afterward.
 
 import os
 import signal
-import tarfile
 from contextlib import ExitStack, contextmanager
 from pathlib import Path
 from typing import NamedTuple
@@ -14,7 +13,7 @@ from typing import NamedTuple
 import pytest
 
 from tests.compatibility.record import PREVIOUS_RELEASE, RELEASES
-from tests.compatibility.released import open_archive
+from tests.compatibility.released import extract
 from tests.kubernetes.rig.cluster import NODES, Rig, obstacle
 from tests.kubernetes.rig.downloads import locked
 from tests.kubernetes.rig.namespace import Namespace
@@ -77,13 +76,11 @@ class Released(NamedTuple):
 def sources_of(tmp_path):
     """Return a function that extracts a release's commit, and returns the directory."""
 
-    def extract(release):
-        with open_archive(revision=RELEASES[release]) as archive:
-            archive.extraction_filter = getattr(tarfile, "fully_trusted_filter", None)
-            archive.extractall(tmp_path / release)
+    def make(release):
+        extract(tmp_path / release, revision=RELEASES[release])
         return tmp_path / release
 
-    return extract
+    return make
 
 
 @pytest.fixture

@@ -23,19 +23,18 @@ from tests.kubernetes.rig.volumes import provide_volumes
 from tests.kubernetes.rig.waiting import SECONDS, until
 from tests.manual.blocks import DOCS, chapters
 
+
+def with_tag(tag):
+    """Return the ``etcd`` section of the kubeadm configuration for one of the rig's images."""
+    return {"local": {"imageRepository": REGISTRY, "imageTag": tag}}
+
+
 NODES = ("node1", "node2", "node3")
-#: The ``etcd`` section of the kubeadm configuration, with one variant for zetcd and one for etcd.
-ZETCD = {"local": {"imageRepository": REGISTRY, "imageTag": KUBEADM_TAG}}
-ETCD = {"local": {"imageRepository": REGISTRY, "imageTag": ETCD_TAG}}
+ZETCD, ETCD = with_tag(KUBEADM_TAG), with_tag(ETCD_TAG)
 MEMORY_PATCH, SOCKETS_PATCH = "Keep the store in memory", "Keep sockets out of the data directory"
 _HOST_PROGRAMS = ("unshare", "nsenter", "setpriv", "ip", "apt-get", "dpkg", "micromamba")
 #: Switches to the rig's DNS server, but only inside the program's own mount namespace.
 _WITH_NAMES = 'mount --bind "$0" /etc/resolv.conf; exec "$@"'
-
-
-def with_tag(tag):
-    """Return the ``etcd`` section for another image of the rig."""
-    return {"local": {"imageRepository": REGISTRY, "imageTag": tag}}
 
 
 def obstacle():
