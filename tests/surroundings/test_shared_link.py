@@ -6,6 +6,7 @@ import os
 import time
 from concurrent.futures import ThreadPoolExecutor, wait
 from contextlib import ExitStack
+from pathlib import Path
 
 import grpc
 import pytest
@@ -75,6 +76,9 @@ def native_watches(stack, node, keys):
 def crowd_reads(directory, kind, mbit, count, keys_count):
     with Network(home_line=Line(megabits=mbit)) as network, ExitStack() as stack:
         machine, authority = network.machine(), Authority(directory)
+        # BBR can mistake the link's losses for a policer, and then sends one connection 1 kbit/s for many minutes.
+        with machine.entered():
+            Path("/proc/sys/net/ipv4/tcp_congestion_control").write_text("reno")
         # Unlike a library, a `NativeWatcher` sends no PINGs of its own.
         extra = '[gateway]\nping-interval = "600s"\n'
         if kind == "tls":
