@@ -224,7 +224,10 @@ def measure(
     usage = msgspec.structs.replace(usage, noise=options.meter.noise, idle_share=idle_share)
     if isinstance(cluster, ZetcdCluster):
         usage = msgspec.structs.replace(usage, batches=batches_between(before, cluster.counts()))
-    void = void_of(report, leader_before=leader, leader_after=cluster.leader())
+    is_slow = bool(workload.sync_delay_ms)
+    void = void_of(
+        report, leader_before=leader, leader_after=cluster.leader(), has_slow_syncs=is_slow
+    )
     doubts = doubts_of(report, usage, one_thread=is_native, rate=workload.rate)
     disturbances = tuple(disturbances_of(usage))
     return Measurement(

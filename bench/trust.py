@@ -58,12 +58,17 @@ def disturbances_of(usage: Usage) -> list[str]:
     return found
 
 
-def void_of(report: Report, *, leader_before: int, leader_after: int) -> str:
-    """Return the reason why a run must be discarded, or an empty string if it is usable."""
+def void_of(
+    report: Report, *, leader_before: int, leader_after: int, has_slow_syncs: bool = False
+) -> str:
+    """Return the reason why a run must be discarded, or an empty string if it is usable.
+
+    With slow syncs, timeouts are part of the result, whose rate counts only the requests that succeeded.
+    """
     if leader_before != leader_after:
         return "void round: the leader changed"
     if not report.measured:
         return "void round: nothing was answered"
-    if report.failed > report.operations / 100:
+    if report.failed > report.operations / 100 and not has_slow_syncs:
         return "void round: more than 1 % failed"
     return ""
