@@ -16,8 +16,8 @@ from bench.sweep.run import SweepPlan, run_sweep
 from bench.systems.device import FILE_SYSTEMS
 
 _RATE = 500.0
-#: This load leaves a third of two small cores idle.
-_LIGHT_RATE = 100.0
+#: This load leaves a third of two small cores idle, even on a day when they are slow.
+_LIGHT_RATE = 70.0
 
 
 def add_arguments(parser: argparse.ArgumentParser) -> None:
