@@ -35,7 +35,7 @@ PARTS: Final = {
     "production-three": "bench production three",
     "production-lists": "bench production lists",
     "production-sudden": "bench production sudden --rounds 1",
-    "large-stores": "bench.large_store --churn-seconds 0",
+    "large-stores": "bench.large_store --churn-seconds 135 --rate 1000",
     "distance": "bench distance",
     "apiserver": "bench apiserver --program {apiserver} --rounds 1",
     "control-plane": "bench control_plane --program {apiserver} --delays 500 1000 2000",
