@@ -224,10 +224,8 @@ def measure(
     usage = msgspec.structs.replace(usage, noise=options.meter.noise, idle_share=idle_share)
     if isinstance(cluster, ZetcdCluster):
         usage = msgspec.structs.replace(usage, batches=batches_between(before, cluster.counts()))
-    is_slow = bool(workload.sync_delay_ms)
-    void = void_of(
-        report, leader_before=leader, leader_after=cluster.leader(), has_slow_syncs=is_slow
-    )
+    delay = workload.sync_delay_ms or 0
+    void = void_of(report, leader_before=leader, leader_after=cluster.leader(), sync_delay_ms=delay)
     doubts = doubts_of(report, usage, one_thread=is_native, rate=workload.rate)
     disturbances = tuple(disturbances_of(usage))
     return Measurement(

@@ -21,6 +21,8 @@ READY_MAX = 0.5
 LATENESS_MS_MAX = 5.0
 #: Minimum fraction of the target request rate that must be achieved.
 RATE_SHARE_MIN = 0.95
+#: From this delay per sync, etcd's puts take about as long as their deadline.
+TIMEOUT_DELAY_MS = 1000
 
 
 def doubts_of(report: Report, usage: Usage, *, one_thread: bool, rate: float = 0.0) -> list[str]:
@@ -59,16 +61,16 @@ def disturbances_of(usage: Usage) -> list[str]:
 
 
 def void_of(
-    report: Report, *, leader_before: int, leader_after: int, has_slow_syncs: bool = False
+    report: Report, *, leader_before: int, leader_after: int, sync_delay_ms: int = 0
 ) -> str:
     """Return the reason why a run must be discarded, or an empty string if it is usable.
 
-    With slow syncs, timeouts are part of the result, whose rate counts only the requests that succeeded.
+    With the slowest syncs, failures are part of the result, whose rate counts only the requests that succeeded.
     """
     if leader_before != leader_after:
         return "void round: the leader changed"
     if not report.measured:
         return "void round: nothing was answered"
-    if report.failed > report.operations / 100 and not has_slow_syncs:
+    if report.failed > report.operations / 100 and sync_delay_ms < TIMEOUT_DELAY_MS:
         return "void round: more than 1 % failed"
     return ""

@@ -74,7 +74,8 @@ def test_failed_requests_are_a_doubt_and_many_make_the_round_void() -> None:
     assert void_of(some, leader_before=1, leader_after=1) == ""
     many = Report(1000, 1000, 10.0, 1.0, {"etcdserver: request timed out": 11})
     assert void_of(many, leader_before=1, leader_after=1) == "void round: more than 1 % failed"
-    assert void_of(many, leader_before=1, leader_after=1, has_slow_syncs=True) == ""
+    assert void_of(many, leader_before=1, leader_after=1, sync_delay_ms=300) != ""
+    assert void_of(many, leader_before=1, leader_after=1, sync_delay_ms=1000) == ""
 
 
 def test_a_change_of_leader_makes_the_round_void() -> None:
