@@ -313,7 +313,7 @@ def test_the_verdict_ends_the_wait_of_a_suspect_member_and_a_copy(cluster: Clust
     change_entry(odd, b"value49")
     suspect_the_log(odd)
     mark_copy(CheckpointFiles(OSFileSystem(), copy.config.snapshot_dir(), 0), 1 << 40)
-    # A comparison that began before the mark can still confirm the leader, but only up to its own index.
+    # A comparison that began before the mark can still confirm the leader, but does not cover this write.
     put_many(leader.endpoint, 1)
     odd.start()
     command = command_of(leader, "member-repairing")
