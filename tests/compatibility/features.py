@@ -56,6 +56,7 @@ _LIMIT_FIELDS: Final = {
     "0.8.0": 11,
     "0.9.0": 11,
     "0.10.0": 11,
+    "0.11.0": 11,
 }
 _SET_UP: Final = """
 role add app

@@ -28,6 +28,7 @@ RELEASES: Final = {
     "0.8.0": "18724549",
     "0.9.0": "ca032bf3",
     "0.10.0": "9914aed5",
+    "0.11.0": "19b8367a",
 }
 PREVIOUS_RELEASE: Final = list(RELEASES)[-1]
 #: The releases that reject the current data formats.
@@ -54,7 +55,7 @@ RECORDED: Final = {
         "spare_segments",
     ),
 }
-RECORDED |= dict.fromkeys(("0.7.0", "0.8.0", "0.9.0", "0.10.0"), (*RECORDED["0.6.0"], "reserves"))
+RECORDED |= dict.fromkeys(list(RELEASES)[6:], (*RECORDED["0.6.0"], "reserves"))
 
 
 def releases_since(first: str) -> list[str]:
