@@ -32,13 +32,20 @@ from zetcd.errors import (
     UserNotFound,
     ZetcdError,
 )
-from zetcd.gateway.pending import INTERNAL_CREDENTIALS, Pending, Replies, as_safe_to_retry
+from zetcd.gateway.pending import (
+    INTERNAL_CREDENTIALS,
+    Credentials,
+    Pending,
+    Replies,
+    as_safe_to_retry,
+)
 from zetcd.gateway.read_rounds import ReadRounds
+from zetcd.gateway.transport.grpc.head import Head, is_clientv3, is_own_client
 from zetcd.health.serving import Obstacle, Requirement, ServingState
 from zetcd.messages.base import Message
 from zetcd.messages.cluster import AlarmAction, AlarmRequest, HashKVRequest
 from zetcd.messages.kv import TxnRequest
-from zetcd.messages.lease import LeaseLeasesRequest
+from zetcd.messages.lease import LeaseKeepAliveRequest, LeaseLeasesRequest
 
 #: Errors that depend on the local store or member table and that clients may treat as final. `Compacted` is excluded,
 #: because no later entry can bring back a compacted revision.
@@ -83,7 +90,8 @@ def requirement_of(request: Message) -> Requirement:
     if isinstance(request, TxnRequest) and is_read_only(request):
         return Requirement.LOCAL if is_serializable(request) else Requirement.CURRENT
     if type(request) in _FORWARDED:
-        return Requirement.FORWARDING
+        is_renewal = type(request) is LeaseKeepAliveRequest
+        return Requirement.RENEWAL if is_renewal else Requirement.FORWARDING
     if isinstance(request, AlarmRequest) and request.action is AlarmAction.GET:
         # `endpoint health` lists alarms, and it must fail on a member that cannot vote or sync.
         return Requirement.CURRENT_AT_VOTER
@@ -104,10 +112,22 @@ def is_for_any_member(request: Message) -> bool:
     return type(request) not in _FOR_THIS_MEMBER and not is_status(request)
 
 
+def redirection_need(request: Message) -> Requirement:
+    """Return the requirement that decides whether a request is sent away. One about this member stays, like Status."""
+    return requirement_of(request) if is_for_any_member(request) else Requirement.STATUS
+
+
 def can_redirect(pending: Pending) -> bool:
     """Return whether an open client request has had no effect yet, so that the client can retry it."""
     return not (
         pending.is_proposed or pending.parts_bytes or pending.credentials is INTERNAL_CREDENTIALS
+    )
+
+
+def is_retried_renewal(credentials: Credentials, request: Message) -> bool:
+    """Return whether a request is a lease renewal that its client repeats, at another member if it knows one."""
+    return type(request) is LeaseKeepAliveRequest and (
+        not isinstance(credentials, Head) or is_clientv3(credentials) or is_own_client(credentials)
     )
 
 
@@ -120,6 +140,11 @@ def can_bypass_writes(request: Message) -> bool:
 
 class Confirmation(Message, frozen=True):
     """A placeholder request that `ReadinessGate.confirm` uses to wait for a read index."""
+
+    #: Whether the wait continues while the member has no leader.
+    awaits_leader: bool = False
+    #: Whether the wait ends when the member steps aside, so that the client can try another member.
+    can_move: bool = False
 
 
 class _Waiter:
@@ -167,8 +192,8 @@ class ReadinessGate:
         #: The time at which `advance` must next be called.
         self.due_at = float("inf")
         self._held: list[_Waiter] = []
-        #: The confirmations in progress. The value is True if the confirmation should wait for an election.
-        self._tickets: dict[Pending, bool] = {}
+        #: The confirmations in progress.
+        self._tickets: dict[Pending, Confirmation] = {}
         self.serving_state = ServingState(self._wake_waiters)
 
     @property
@@ -270,29 +295,39 @@ class ReadinessGate:
     # --- confirmation -----------------------------------------------------------------------------
 
     def confirm(
-        self, now: float, deadline: float, then: ConfirmCallback, *, awaits_leader: bool
+        self,
+        now: float,
+        deadline: float,
+        then: ConfirmCallback,
+        *,
+        awaits_leader: bool,
+        can_move: bool = False,
     ) -> None:
         """Call ``then`` once this member has applied all entries committed so far, or when the wait is abandoned.
 
-        The wait is abandoned at ``deadline``. Unless ``awaits_leader`` is set, it is also abandoned as soon as the
-        member has no leader.
+        The wait is abandoned at ``deadline``, or earlier as the fields of `Confirmation` describe.
         """
-        if not self._can_confirm(awaits_leader):
+        confirmation = Confirmation(awaits_leader, can_move)
+        if not self._can_confirm(confirmation):
             then(False)  # noqa: FBT003
             return
-        ticket = Pending(then, 0, Confirmation(), started=now, deadline=deadline)
-        self._tickets[ticket] = awaits_leader
+        ticket = Pending(then, 0, confirmation, started=now, deadline=deadline)
+        self._tickets[ticket] = confirmation
         self._rounds.add(ticket)
         self.due_at = min(self.due_at, deadline)
 
-    def confirm_refusal(self, now: float, then: ConfirmCallback, *, may_wait: bool = True) -> None:
+    def confirm_refusal(
+        self, now: float, then: ConfirmCallback, *, may_wait: bool = True, can_move: bool = False
+    ) -> None:
         """Call `confirm` using the request timeout. Wait for an election only if ``may_wait`` is set."""
-        awaits_leader = self.awaits_leader and may_wait
-        self.confirm(now, now + self._timeout_seconds, then, awaits_leader=awaits_leader)
+        awaits_leader, deadline = self.awaits_leader and may_wait, now + self._timeout_seconds
+        self.confirm(now, deadline, then, awaits_leader=awaits_leader, can_move=can_move)
 
-    def _can_confirm(self, awaits_leader: bool) -> bool:
+    def _can_confirm(self, confirmation: Confirmation) -> bool:
         info = self.serving_state.info
-        return not info.contradiction and (awaits_leader or bool(info.leader))
+        if confirmation.can_move and self.serving_state.sends_away(Requirement.CURRENT):
+            return False
+        return not info.contradiction and (confirmation.awaits_leader or bool(info.leader))
 
     def end(self, ticket: Pending, *, is_confirmed: bool) -> None:
         """Complete a confirmation if it is still pending."""
@@ -313,7 +348,9 @@ class ReadinessGate:
 
     def retry_after_catch_up(self, pending: Pending, refusal: ZetcdError, step: Step) -> None:
         """Wait for this member to catch up with the leader, then retry the step that rejected the request."""
-        self.confirm_refusal(pending.started, partial(self._retry, pending, refusal, step))
+        then = partial(self._retry, pending, refusal, step)
+        can_move = is_retried_renewal(pending.credentials, pending.request)
+        self.confirm_refusal(pending.started, then, can_move=can_move)
 
     def _retry(self, pending: Pending, refusal: ZetcdError, step: Step, is_confirmed: bool) -> None:
         pending.is_confirmed = is_confirmed
@@ -345,8 +382,8 @@ class ReadinessGate:
         waiting, self._held = self._held, []
         for held in waiting:
             self._decide(held, now)
-        for ticket, awaits_leader in list(self._tickets.items()):
-            if now >= ticket.deadline or not self._can_confirm(awaits_leader):
+        for ticket, confirmation in list(self._tickets.items()):
+            if now >= ticket.deadline or not self._can_confirm(confirmation):
                 self.end(ticket, is_confirmed=False)
             else:
                 self.due_at = min(self.due_at, ticket.deadline)

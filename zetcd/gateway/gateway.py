@@ -6,16 +6,14 @@ from collections import Counter
 from collections.abc import Iterable
 
 from zetcd.gateway.audit.slow_requests import SlowRequests
-from zetcd.gateway.gate import is_for_any_member, requirement_of
+from zetcd.gateway.gate import redirection_need
 from zetcd.gateway.options import GatewayOptions
 from zetcd.gateway.pending import Replies
 from zetcd.gateway.request_pipeline import RequestPipeline
 from zetcd.gateway.traffic import TrafficSampler
 from zetcd.gateway.watches.session import WatchSession
 from zetcd.gateway.watches.watches import Watches
-from zetcd.health.serving import Requirement
 from zetcd.messages.base import Message
-from zetcd.messages.lease import LeaseKeepAliveRequest
 from zetcd.messages.node import ActorRole, MetricSample
 
 
@@ -104,18 +102,7 @@ class ProtocolGateway:
             self._step_aside(now)
 
     def _should_redirect(self, request: Message) -> bool:
-        """Return whether a request would have to wait at this member, which has stepped aside, but not at another."""
-        if not is_for_any_member(request):
-            return False
-        if not self._is_readable():
-            return True
-        return (
-            type(request) is not LeaseKeepAliveRequest
-            and requirement_of(request) is not Requirement.LOCAL
-        )
-
-    def _is_readable(self) -> bool:
-        return self.service.serving_state.obstacle(Requirement.READING) is None
+        return self.service.serving_state.sends_away(redirection_need(request))
 
     def _move_watches(self, session: WatchSession) -> None:
         """Make a client resume its watches, so that it can choose another member."""

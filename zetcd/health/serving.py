@@ -4,6 +4,9 @@ Gateways, snapshots, new watches, health probes and the verdict all call `Servin
 classified by a `Requirement`, which determines the obstacles that can block it. A member without a quorum still serves
 its local data, and only requests that require a quorum have to wait.
 
+Both gateways first ask `ServingState.sends_away`. They hold a call that stays while it has an obstacle, and otherwise
+serve or forward it. docs/internals/serving.md has the result as a table.
+
 Invariants
     - No data is served from a store that is behind `ServingState.needed_index`. That index never decreases and is at
       least as high as the index of every accepted read. At every step of a read, the store has therefore reached the
@@ -78,11 +81,11 @@ class Requirement(Enum):
 
     #: Requests for the member's own status, verdict or liveness.
     STATUS = 1
-    #: Writes and lease queries, which go through the log or the leader instead of this member's store.
+    #: Writes and time-to-live queries, which go through the log or the leader instead of this member's store.
     FORWARDING = 2
     #: Requests that are served or authorized from the member's local store, no matter how stale it is.
     LOCAL = 3
-    #: Linearizable reads, watches and administrative requests. As in etcd, learners do not serve these.
+    #: Linearizable reads, logins and administrative requests. As in etcd, learners do not serve these.
     CURRENT = 4
     #: Like CURRENT, but for the calls that tools use to check a member's health.
     CURRENT_AT_VOTER = 5
@@ -98,6 +101,10 @@ class Requirement(Enum):
     PRIMARY = 9
     #: The member must be accepting clients. This applies to requests that can be redirected to another member.
     CLIENTS = 10
+    #: Lease renewals, which need only the leader. Unlike a write, a renewal does not wait for this member's store.
+    RENEWAL = 11
+    #: New watches, which have the obstacles of CURRENT.
+    WATCH = 12
 
 
 _STORE_OBSTACLES: Final = (
@@ -106,17 +113,20 @@ _STORE_OBSTACLES: Final = (
     Obstacle.NOT_CAUGHT_UP,
     Obstacle.BEHIND,
 )
+_FORWARDING_OBSTACLES: Final = (
+    Obstacle.STOPPING,
+    Obstacle.CONTRADICTED,
+    Obstacle.REPAIRING,
+    Obstacle.LEARNER,
+)
 #: Maps each `Requirement` to the obstacles that block it. The first applicable obstacle is reported.
 _OBSTACLES: Final[Mapping[Requirement, tuple[Obstacle, ...]]] = {
     Requirement.STATUS: (Obstacle.STOPPING,),
-    Requirement.FORWARDING: (
-        Obstacle.STOPPING,
-        Obstacle.CONTRADICTED,
-        Obstacle.REPAIRING,
-        Obstacle.LEARNER,
-    ),
+    Requirement.FORWARDING: _FORWARDING_OBSTACLES,
+    Requirement.RENEWAL: _FORWARDING_OBSTACLES,
     Requirement.LOCAL: (Obstacle.STOPPING, *_STORE_OBSTACLES),
     Requirement.CURRENT: (Obstacle.STOPPING, *_STORE_OBSTACLES, Obstacle.LEARNER),
+    Requirement.WATCH: (Obstacle.STOPPING, *_STORE_OBSTACLES, Obstacle.LEARNER),
     Requirement.CURRENT_AT_VOTER: (
         Obstacle.STOPPING,
         *_STORE_OBSTACLES,
@@ -164,6 +174,8 @@ class ServingState:
         #: Whether the cluster is a primary and is not paused for a cutover.
         self.is_primary = True
         self.info = LeaderInfo(0, 0, Role.FOLLOWER, serves_from=None)
+        #: Whether the member has had no leader since it started. etcd does not answer its clients in that time.
+        self.is_starting = True
         self.is_stopping = False
         #: The part of the member's data that the supervisor is repairing, or an empty string if no repair is in
         #: progress.
@@ -206,6 +218,7 @@ class ServingState:
     def record_raft(self, info: LeaderInfo) -> None:
         """Record the raft actor's state. Earlier progress is preserved if the raft actor restarts."""
         self.info = info
+        self.is_starting &= not info.leader
         if info.serves_from is not None:
             self.has_caught_up = True
             self.needed_index = max(self.needed_index, info.serves_from)
@@ -321,6 +334,16 @@ class ServingState:
             Obstacle.HELD: HeldForCutover.text,
             Obstacle.STANDBY: IsStandby.text,
         }[obstacle]
+
+    def sends_away(self, need: Requirement) -> bool:
+        """Return whether this member has stepped aside, and a call would have to wait here but not at another."""
+        if need is Requirement.STATUS or self.obstacle(Requirement.CLIENTS) is None:
+            return False
+        if need is Requirement.RENEWAL:
+            return self.is_damaged
+        if need is Requirement.LOCAL or need is Requirement.WATCH:
+            return self.obstacle(Requirement.READING) is not None
+        return True
 
     def step_aside_reason(self) -> str:
         """Return the most specific known reason for sending clients to other members, or an empty string if none."""

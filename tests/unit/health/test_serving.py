@@ -12,6 +12,8 @@ from zetcd.health.serving import Obstacle, Requirement, ServingState
 from zetcd.messages.node import LeaderInfo, Role
 from zetcd.messages.standby import Phase, StandbyRecord
 
+WITHOUT_STORE = {Requirement.STATUS, Requirement.FORWARDING, Requirement.RENEWAL}
+
 
 def standing_of(store_index: int | None = 5, **info) -> ServingState:
     standing = ServingState()
@@ -25,12 +27,9 @@ def standing_of(store_index: int | None = 5, **info) -> ServingState:
     [
         (standing_of(), set(Requirement)),
         (standing_of(leader=0), set(Requirement) - {Requirement.QUORUM_NOW}),
-        (standing_of(4), {Requirement.STATUS, Requirement.FORWARDING, Requirement.VOTE}),
-        (standing_of(None), {Requirement.STATUS, Requirement.FORWARDING, Requirement.VOTE}),
-        (
-            standing_of(serves_from=None, is_recovering=True),
-            {Requirement.STATUS, Requirement.FORWARDING},
-        ),
+        (standing_of(4), {*WITHOUT_STORE, Requirement.VOTE}),
+        (standing_of(None), {*WITHOUT_STORE, Requirement.VOTE}),
+        (standing_of(serves_from=None, is_recovering=True), WITHOUT_STORE),
         (
             standing_of(is_learner=True),
             {Requirement.STATUS, Requirement.LOCAL, Requirement.READING, Requirement.QUORUM_NOW},

@@ -13,17 +13,28 @@ from typing import Final
 from zetcd.errors import Code, Unhealthy
 from zetcd.gateway.pending import Pending
 from zetcd.gateway.transport.grpc import GrpcStatus, Head, Transport
-from zetcd.gateway.transport.grpc.head import is_own_client
+from zetcd.gateway.transport.grpc.head import is_clientv3, is_own_client
 from zetcd.gateway.transport.http import HTTP_TOKENS, HttpTransport
 
 #: How long to delay the handshake on a new gRPC connection. This is longer than clientv3 waits before reopening a
 #: keep-alive stream (0.5 s), but shorter than the default Kubernetes probe timeout (1 s).
 HANDSHAKE_DELAY_SECONDS: Final = 0.75
+#: A member that steps aside after a start delays no handshake for this long. A client that knows no other member has
+#: used up much of its leases' time while it was reconnecting.
+UNDELAYED_SECONDS: Final = 2.5
 #: A delayed rejection uses at most this share of the time that its call has left.
 _DEADLINE_SHARE: Final = 0.1
 #: The zetcd client does not drop its only connection while a write is outstanding, so the server closes the connection
 #: after this grace period.
 _OWN_CLIENT_GRACE_SECONDS: Final = 0.5
+#: How long `ClientRedirector.postpone` waits. clientv3 repeats a single renewal without a pause, and this makes its 100
+#: retries of a unary call last about as long as the request timeout.
+_POSTPONE_SECONDS: Final = 0.05
+#: The zetcd client closes its connection when a watch is rejected. The renewals that it sent with the watch get this
+#: long to finish first.
+_OWN_WATCH_SECONDS: Final = 0.25
+#: A postponed client is asked to reconnect at most this often, which is how often gRPC dials a member that is down.
+_RECONNECT_SECONDS: Final = 1.0
 #: How long a load balancer may take to notice that a cluster has become a standby.
 _BALANCER_SECONDS: Final = 10.0
 #: The only status that makes clientv3 retry a write (up to 100 times). gRPC itself retries an unprocessed call only
@@ -39,8 +50,10 @@ class ClientRedirector:
         self._http = http
         #: The time at which the cluster last became a standby.
         self.demoted_at = float("-inf")
-        #: A heap of (time, call token) pairs for the rejections that have not been sent yet.
-        self._delayed: list[tuple[float, int]] = []
+        #: Until this time, a member that has stepped aside delays rejections instead of handshakes.
+        self.undelayed_until = float("-inf")
+        #: A heap of (time, call token, status) for the rejections that have not been sent yet.
+        self._delayed: list[tuple[float, int, GrpcStatus]] = []
 
     def drain_connection(self, token: int, head: Head, now: float) -> None:
         """Tell the client not to start any more calls on this call's connection."""
@@ -60,19 +73,36 @@ class ClientRedirector:
         """
         if token < HTTP_TOKENS and is_own_client(head):
             # This client switches endpoints by itself, and keeps the connection if it has only one.
-            self._grpc.finish(token, GrpcStatus(Unhealthy.code, Unhealthy.text, hint=reason))
+            unhealthy = GrpcStatus(Unhealthy.code, Unhealthy.text, hint=reason)
+            if head.method.client_streams:
+                heappush(self._delayed, (now + _OWN_WATCH_SECONDS, token, unhealthy))
+            else:
+                self._grpc.finish(token, unhealthy)
+            return True
+        if not keeps_retrying(token, head):
+            self.drain_connection(token, head, now)
+            return False
+        left_seconds = float("inf") if deadline is None else deadline - now
+        if left_seconds > 0 and now < self.undelayed_until:
+            self.postpone(token, head, now)
             return True
         self.drain_connection(token, head, now)
-        if not keeps_retrying(token, head):
-            return False
-        if self._grpc.has_skipped_handshake(token):
+        if left_seconds > 0 and self._grpc.has_skipped_handshake(token):
             # The delayed handshake does not slow a client behind a proxy, which would use up its retries in seconds.
-            left_seconds = float("inf") if deadline is None else deadline - now
             delay = min(HANDSHAKE_DELAY_SECONDS, _DEADLINE_SHARE * left_seconds)
-            heappush(self._delayed, (now + delay, token))
+            heappush(self._delayed, (now + delay, token, _NOT_SENT))
         else:
             self._grpc.finish(token, _NOT_SENT)
         return True
+
+    def postpone(self, token: int, head: Head, now: float) -> None:
+        """Make a gRPC client repeat a call after a short pause, while handshakes are not delayed.
+
+        A client that knows several members tries the next. One behind a load balancer has to reconnect for that.
+        """
+        if now >= self._grpc.connected_at(token) + _RECONNECT_SECONDS:
+            self.drain_connection(token, head, now)
+        heappush(self._delayed, (now + _POSTPONE_SECONDS, token, _NOT_SENT))
 
     def wake_at(self) -> float:
         return self._delayed[0][0] if self._delayed else float("inf")
@@ -80,7 +110,8 @@ class ClientRedirector:
     def send_delayed(self, until: float) -> None:
         """Send the rejections that are due by the given time."""
         while self._delayed and self._delayed[0][0] <= until:
-            self._grpc.finish(heappop(self._delayed)[1], _NOT_SENT)
+            _, token, status = heappop(self._delayed)
+            self._grpc.finish(token, status)
 
     def refuse(self, token: int, head: Head, reason: str, now: float) -> None:
         """Reject a call that has had no effect. Drain the connection first, so the retry goes to another member."""
@@ -111,7 +142,7 @@ class ClientRedirector:
             self.drain_connection(token, head, now)
         elif (
             token == pending.request_id
-            and _is_clientv3(head)
+            and is_clientv3(head)
             and now < self.demoted_at + _BALANCER_SECONDS
         ):
             self.refuse(token, head, "", now)
@@ -127,8 +158,4 @@ def keeps_retrying(token: int, head: Head) -> bool:
     retries a method that streams only its response: RangeStream, Observe and Snapshot.
     """
     is_retried = head.method.client_streams or not head.method.server_streams
-    return token < HTTP_TOKENS and (is_own_client(head) or (is_retried and _is_clientv3(head)))
-
-
-def _is_clientv3(head: Head) -> bool:
-    return head.get("client-api-version") is not None and not is_own_client(head)
+    return token < HTTP_TOKENS and (is_own_client(head) or (is_retried and is_clientv3(head)))

@@ -24,9 +24,11 @@ from zetcd.errors import NoLeader, RequestTooManyRequests, Stopped, Unhealthy, Z
 from zetcd.gateway.audit.slow_requests import SlowRequests
 from zetcd.gateway.batching import SMALL_REQUEST_BYTES
 from zetcd.gateway.checks import check_size
+from zetcd.gateway.etcd.admission import Admission, needs_leader
 from zetcd.gateway.etcd.call_transport import CallSockets, SplitTransport
 from zetcd.gateway.etcd.client_redirector import (
     HANDSHAKE_DELAY_SECONDS,
+    UNDELAYED_SECONDS,
     ClientRedirector,
     keeps_retrying,
 )
@@ -48,7 +50,7 @@ from zetcd.gateway.etcd.statuses import malformed, status_of
 from zetcd.gateway.etcd.unary import COUNTED_AS, RECIPES, UnaryMethod, unary_methods
 from zetcd.gateway.etcd.waiting_calls import HUGE, LARGE, SMALL, WaitingCalls
 from zetcd.gateway.etcd.watch_calls import WatchCall, WatchCalls
-from zetcd.gateway.gate import can_bypass_writes, can_redirect
+from zetcd.gateway.gate import can_bypass_writes, can_redirect, redirection_need
 from zetcd.gateway.gateway import ProtocolGateway
 from zetcd.gateway.options import GatewayOptions
 from zetcd.gateway.pending import Credentials, Pending, as_safe_to_retry
@@ -77,6 +79,8 @@ from zetcd.gateway.transport.http import (
 )
 from zetcd.gateway.watches.session import WatchSession
 from zetcd.gateway.watches.watches import ToWatch
+from zetcd.health.aside import CATCHING_UP
+from zetcd.health.serving import Requirement
 from zetcd.messages.base import Message
 from zetcd.messages.codec import encode
 from zetcd.messages.node import (
@@ -91,8 +95,6 @@ from zetcd.messages.node import (
 )
 from zetcd.telemetry.metrics import sample
 
-#: The metadata key that a gRPC client sets to require that the member has a leader.
-_HAS_LEADER: Final = "hasleader"
 _TXN_PATH: Final = "/etcdserverpb.KV/Txn"
 _PUT_PATH: Final = "/etcdserverpb.KV/Put"
 _SNAPSHOT_PATH: Final = "/etcdserverpb.Maintenance/Snapshot"
@@ -177,6 +179,8 @@ class EtcdGateway(ProtocolGateway):
         super().__init__(options, self._replies, slow_requests, traffic, awaits_leader=True)
         self.serving_state = self.service.serving_state
         self.service.gate.send_to_primary = self._send_to_primary
+        self._admission = Admission(self.service, self._calls, self._redirector)
+        self._replies.try_repeat = self._try_repeat
         self._endpoints = self._http_endpoints(methods)
         transport, outbox = self._calls, self._outbox
         self._watch = WatchCalls(self.watches, transport, outbox, self._responses)
@@ -303,17 +307,15 @@ class EtcdGateway(ProtocolGateway):
             if unary is not None:
                 self._begin_unary(call, unary)
             elif method in self._recipe_starters:
-                can_move_away = self.is_aside and method.path != _SNAPSHOT_PATH
-                if can_move_away and self._redirect_client(call.token, call.head, call.deadline):
+                need = Requirement.STATUS if method.path == _SNAPSHOT_PATH else Requirement.CURRENT
+                if self._turn_away(call, need):
                     return
-                self._refuse_without_leader(call.head)
                 if self.service.limits.is_active:
                     self._admit_recipe(call)
                 recipe = self._recipe_starters[method](call.message, self._responses)
                 connection = self._connection_of(call.token)
                 self._recipes.start(call.token, recipe, call.head, call.deadline, connection)
-            else:
-                self._refuse_without_leader(call.head)
+            elif not self._turn_away(call, Requirement.STATUS):
                 header = self.service.header()
                 self._local[method](
                     LocalCall(self._calls, call.token, call.message, header, self._responses)
@@ -341,20 +343,21 @@ class EtcdGateway(ProtocolGateway):
             request = self._read_large_txn(call.message)
         else:
             request = unary.read(call.message)
-        should_move = self.is_aside and self._should_redirect(request)
-        if should_move and self._redirect_client(call.token, call.head, call.deadline):
+        may_turn_away = self.is_aside or not self._info.leader
+        if may_turn_away and self._turn_away(call, redirection_need(request)):
             return
-        if not self._info.leader:
-            self._refuse_without_leader(call.head)
         self._submit(
             call.token, request, unary.responder, call.head, len(call.message), call.deadline
         )
+
+    def _turn_away(self, call: Call, need: Requirement) -> bool:
+        return self._admission.turn_away(call.token, call.head, need, self._now, call.deadline)
 
     def _defer_call(self, call: Call, *, has_room: bool) -> bool:
         """Queue a call if it cannot start yet. Return False if it can start immediately."""
         if not self._waiting.must_wait(call, has_room=has_room, class_max=self._class_max()):
             return False
-        if self._is_leaderless() and call.head.get(_HAS_LEADER) == "true":
+        if self._admission.lacks_leader(call.head, self._now):
             return False
         is_rejected = self.is_damaged or (self.is_aside and keeps_retrying(call.token, call.head))
         if (is_rejected and has_room) or self._can_bypass_writes(call):
@@ -417,14 +420,6 @@ class EtcdGateway(ProtocolGateway):
         """Submit a request that the gateway generated on behalf of a call. The usual limits apply."""
         self._submit(request_id, request, responder, credentials, len(encode(request)))
 
-    def _is_leaderless(self) -> bool:
-        return not (self._info.leader or self.service.leader_absence.is_handover(self._now))
-
-    def _refuse_without_leader(self, head: Head) -> None:
-        """Raise `NoLeader` if the client requires a leader and there is none."""
-        if self._is_leaderless() and head.get(_HAS_LEADER) == "true":
-            raise NoLeader
-
     def _submit(  # noqa: PLR0917 - called for every request
         self,
         request_id: int,
@@ -463,19 +458,14 @@ class EtcdGateway(ProtocolGateway):
         """Start handling a client-streaming call."""
         self.calls_count += 1
         self._client_versions.count(event.head)
-        token = event.token
-        if self.is_aside and not self._is_readable() and self._redirect_client(token, event.head):
-            return
-        needs_leader = event.head.get(_HAS_LEADER) == "true"
-        error: ZetcdError | None = None
+        token, is_watch = event.token, event.head.method is self._watch_method
         if self.service.is_draining:
-            error = Stopped()
-        elif needs_leader and self._is_leaderless():
-            error = NoLeader()
-        if error is not None:
-            self._calls.finish(token, status_of(error))
+            self._calls.finish(token, status_of(Stopped()))
             return
-        if event.head.method is self._watch_method:
+        need = Requirement.WATCH if is_watch else Requirement.RENEWAL
+        if self._admission.turn_away(token, event.head, need, self._now):
+            return
+        if is_watch:
             self._watch.open(token, event.head, self._connection_of(token))
             # A client treats its stream as established only once it receives the headers.
             self._calls.send_headers(token)
@@ -534,7 +524,7 @@ class EtcdGateway(ProtocolGateway):
     def _close_leaderless_streams(self) -> None:
         """Close all streams that require a leader."""
         for token, head in self._streams().items():
-            if head.method.server_streams and head.get(_HAS_LEADER) == "true":
+            if head.method.server_streams and needs_leader(head):
                 self._end_stream(token, NoLeader())
 
     def _streams(self) -> dict[int, Head]:
@@ -591,17 +581,19 @@ class EtcdGateway(ProtocolGateway):
         """
         super().update_redirection(now)
         self._update_handshake_delay()
-        if not self.is_aside:
+        if not (self.is_aside or self.serving_state.is_starting):
             self._redirector.send_delayed(float("inf"))
 
     def _update_handshake_delay(self) -> None:
         # A member that has just started needs this time to learn whether the others are serving.
         is_returning = self.serving_state.is_rebuilding and self.service.has_other_voters()
-        waits = self.is_aside or is_returning
+        waits = self._now >= self._redirector.undelayed_until if self.is_aside else is_returning
         self.transport.delay_handshakes(HANDSHAKE_DELAY_SECONDS if waits else 0.0)
 
     def _step_aside(self, now: float) -> None:
         self._now = self._replies.now = now
+        is_returning = self.serving_state.aside_reason == CATCHING_UP and not self.is_damaged
+        self._redirector.undelayed_until = now + UNDELAYED_SECONDS * is_returning
         error = Unhealthy(self.serving_state.step_aside_reason())
         writers: set[int] = set()
         for pending in list(self._replies.waiting()):
@@ -612,7 +604,7 @@ class EtcdGateway(ProtocolGateway):
             if pending.is_proposed:
                 writers.add(self._connection_of(token))
             should_move = can_redirect(pending) and self._should_redirect(pending.request)
-            if should_move and self._redirect_client(token, head):
+            if should_move and self._admission.redirect(token, head, now, deadline=now):
                 self._replies.fail(pending, error)
         for session in self._watch.sessions():
             self._move_watch_call(session, has_writes=session.connection in writers)
@@ -646,13 +638,12 @@ class EtcdGateway(ProtocolGateway):
         """Record that the cluster has just become a standby."""
         self._redirector.demoted_at = now
 
-    def _redirect_client(self, token: int, head: Head, deadline: float | None = None) -> bool:
-        """Steer a client to another member, and return whether its call was rejected."""
-        reason = self.serving_state.step_aside_reason()
-        if not self.is_damaged:
-            return self._redirector.divert(token, head, reason, self._now, deadline)
-        self._redirector.refuse(token, head, reason, self._now)
-        return True
+    def _try_repeat(self, pending: Pending, error: ZetcdError) -> bool:
+        token = self.call_of(pending.request_id)
+        is_repeated = self._admission.try_repeat(token, pending, error, self._now)
+        if is_repeated:
+            self._on_closed(token)
+        return is_repeated
 
     # --- once per event loop iteration ------------------------------------------------------------
 
@@ -670,10 +661,9 @@ class EtcdGateway(ProtocolGateway):
             self._begin_waiting()
         self._recipes.advance(now)
         self._endpoints.advance(now)
-        if self.is_aside:
-            self._redirector.send_delayed(now)
+        self._redirector.send_delayed(now)
         service.advance(now)
-        if self.transport.handshake_delay or not service.gate.is_clear:
+        if self.is_aside or self.transport.handshake_delay or not service.gate.is_clear:
             self._update_handshake_delay()
         self._watch.encoder.work = 0
         for token in self._outbox.advance(now):
@@ -700,7 +690,7 @@ class EtcdGateway(ProtocolGateway):
             self.service.leader_absence.due_at,
             self._recipes.wake_at(),
             self._endpoints.wake_at(),
-            self._redirector.wake_at() if self.is_aside else float("inf"),
+            self._redirector.wake_at(),
         )
 
     def metrics(self) -> tuple[MetricSample, ...]:

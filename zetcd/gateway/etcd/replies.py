@@ -87,6 +87,8 @@ class EtcdReplies:
         self._connection_of = connection_of
         #: Number of failed requests. Reported in the gateway's status.
         self.errors_count = 0
+        #: Ends a failed request's call in a way that makes the client repeat it, and returns whether it did.
+        self.try_repeat: Callable[[Pending, ZetcdError], bool] = lambda _pending, _error: False
 
     @property
     def pending_count(self) -> int:
@@ -195,7 +197,8 @@ class EtcdReplies:
             self._failures.failed(pending, error, self.now)
             if self._audit is not None:
                 self._audit.failed(pending, error)
-            cast(Recipient, pending.owner).failed(pending, error)
+            if not self.try_repeat(pending, error):
+                cast(Recipient, pending.owner).failed(pending, error)
             if self.now - pending.started > self._slow.seconds_max and pending.request_id >= 0:
                 self._slow.record(pending, self.now)
         except Exception as defect:

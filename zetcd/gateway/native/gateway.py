@@ -89,6 +89,8 @@ RECONNECT_AFTER_STOP_MS: Final = 500
 _SHUTDOWN_IDLE_SECONDS: Final = 0.05
 #: How long a redirected session remains open so that its status calls can complete.
 _DRAIN_SECONDS: Final = 0.25
+#: A session whose new watch is sent away stays for this long, so that the renewals sent with the watch still arrive.
+_LINGER_SECONDS: Final = 0.1
 #: Client names are truncated to this length.
 _CLIENT_CHARACTERS_MAX: Final = 100
 
@@ -514,7 +516,10 @@ class NativeGateway(ProtocolGateway):
                 self._redirect_client(pending, now)
 
     def _move_watches(self, session: WatchSession) -> None:
-        self._drain_session(cast(Session, session.credentials), self._replies.now)
+        native, now = cast(Session, session.credentials), self._replies.now
+        if native.routing_id not in self._draining_sessions:
+            native.lingers_until = now + _LINGER_SECONDS
+        self._drain_session(native, now)
 
     def _redirect_client(self, pending: Pending, now: float) -> None:
         """Reject a request with an error that is safe to retry. A client that has another endpoint then moves there."""
@@ -545,7 +550,7 @@ class NativeGateway(ProtocolGateway):
         )
         for routing_id, until in list(self._draining_sessions.items()):
             session = self._sessions[routing_id]
-            if now >= until or not session.pending:
+            if now >= until or (not session.pending and now >= session.lingers_until):
                 if self.is_aside:
                     self._watch.send_positions(session, self._replies.frames)
                 self._interrupt_session(session, reason)
@@ -629,8 +634,9 @@ class NativeGateway(ProtocolGateway):
         wake_at = min(self._liveness_at, due_at, self.service.wake_at())
         if self._blocked:
             wake_at = min(wake_at, *self._blocked.values())
-        if self._draining_sessions:
-            wake_at = min(wake_at, *self._draining_sessions.values())
+        for routing_id, until in self._draining_sessions.items():
+            session = self._sessions[routing_id]
+            wake_at = min(wake_at, until if session.pending else session.lingers_until)
         return wake_at
 
     def metrics(self) -> tuple[MetricSample, ...]:

@@ -30,6 +30,7 @@ class Session:
         "highest_request_id",
         "is_open",
         "last_seen",
+        "lingers_until",
         "outbox",
         "outbox_bytes",
         "owner",
@@ -70,6 +71,8 @@ class Session:
         self.last_seen = now
         #: When the last unanswered PING was sent, in monotonic seconds.
         self.pinged_at = float("-inf")
+        #: A session that is being sent away stays open until this time, even if it has no open request.
+        self.lingers_until = 0.0
         self.pending: dict[int, Pending] = {}
         #: The highest request id read so far, regardless of the request's outcome.
         self.highest_request_id = 0

@@ -334,6 +334,8 @@ class Watches:
             request, WatchCreateRequest
         ):
             return False
+        if self._service.serving_state.sends_away(Requirement.WATCH):
+            return True
         revision = max(self._positions.revision, self._service.header().revision)
         return not 0 < request.start_revision <= revision + 1
 
@@ -351,7 +353,7 @@ class Watches:
         if gate.is_clear:
             self._admit(stream, request)
         else:
-            gate.admit(Requirement.CURRENT, self._now, partial(self._on_admitted, stream, request))
+            gate.admit(Requirement.WATCH, self._now, partial(self._on_admitted, stream, request))
 
     def _on_admitted(
         self, stream: Stream, request: WatchCreateRequest, refusal: ZetcdError | None

@@ -64,6 +64,11 @@ def is_own_client(head: Head) -> bool:
     return (head.get("user-agent") or "").startswith("zetcd")
 
 
+def is_clientv3(head: Head) -> bool:
+    """Return whether a call comes from etcd's Go client."""
+    return head.get("client-api-version") is not None and not is_own_client(head)
+
+
 #: The placeholder method for plain HTTP requests. Body chunks are delivered as messages, and the metadata includes
 #: the pseudo-headers.
 REQUEST: Final = Method("", client_streams=True, server_streams=True)

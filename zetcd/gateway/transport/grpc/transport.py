@@ -214,6 +214,11 @@ class Transport:
         connection = self._connections.get(token >> STREAM_ID_BITS)
         return connection is not None and connection.silent_until > 0
 
+    def connected_at(self, token: int) -> float:
+        """Return the time at which a call's connection was opened, or 0 if it has closed."""
+        connection = self._connections.get(token >> STREAM_ID_BITS)
+        return 0.0 if connection is None else connection.connected_at
+
     def drain_connection(self, token: int, now: float, grace_seconds: float) -> None:
         """Send GOAWAY on a call's connection, and abort any of its calls that outlast the grace period."""
         connection = self._connections.get(token >> STREAM_ID_BITS)
