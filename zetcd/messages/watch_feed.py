@@ -106,9 +106,11 @@ class WatchRead(Message, frozen=True, tag=372):
 
 
 class WatchRoomWanted(Message, frozen=True, tag=391):
-    """watch → gateway: reports the size of the responses for which sessions that keep up lack room."""
+    """watch → gateway: reports the size of the responses that lack room, except those of slow sessions."""
 
     body_bytes: int
+    #: Whether a session has waited as long as it may, because the budget's margin is in use too.
+    is_overdue: bool = False
 
 
 class WatchDelivery(Message, frozen=True, tag=193):

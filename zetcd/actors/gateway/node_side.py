@@ -389,7 +389,7 @@ class GatewayActor(Actor, Generic[G]):
         self._core.watches.record_positions(positions)
 
     def _on_room_wanted(self, wanted: WatchRoomWanted) -> None:
-        self._core.watches.unread.make_room(wanted.body_bytes)
+        self._core.watches.unread.make_room(wanted.body_bytes, is_overdue=wanted.is_overdue)
 
     def _on_repairing(self, repairing: Repairing, now: float) -> None:
         self._core.service.serving_state.record_repair(repairing.part or "")

@@ -43,12 +43,19 @@ class Budget:
     def is_crowded(self) -> bool:
         return self.level() >= CROWDED_LEVEL
 
+    def margin_bytes(self) -> int:
+        """Return how far the sessions that have a pass may exceed the budget. This equals half of the reserve."""
+        return self.bytes_max // LEVELS // 2
+
+    def has_margin(self) -> bool:
+        return self.used_bytes < self.bytes_max + self.margin_bytes()
+
     def range_bytes(self) -> int:
         """Return how much of the reserve one range's watchers may take: half of it, or the rest if that is less."""
-        return min(self.bytes_max // LEVELS // 2, self.bytes_max - self.used_bytes)
+        return min(self.margin_bytes(), self.bytes_max - self.used_bytes)
 
     def is_reserve_low(self) -> bool:
-        return self.range_bytes() < self.bytes_max // LEVELS // 2
+        return self.range_bytes() < self.margin_bytes()
 
     def small_bytes(self, sessions_count: int) -> int:
         """Return the size up to which a response is neither split nor held back because of other sessions."""

@@ -87,6 +87,7 @@ def handle_read(hub: Hub, gateway: GatewayState, message: WatchRead) -> None:
         session = gateway.sessions.get(session_id)
         if session is not None:
             session.is_slow = session_id in message.slow_sessions
+            session.has_pass = session.has_pass and not session.is_slow
             _free(hub, session, min(size, session.unread_bytes))
             if gateway.crowded_out:
                 for stream in session.streams.values():

@@ -31,6 +31,18 @@ class Delivery(NamedTuple):
     bodies: tuple[tuple[int, bytes], ...]
 
 
+class Shortage:
+    """The response for which a stream lacks room in its gateway's `Budget`."""
+
+    __slots__ = ("is_in_crowd", "since", "size")
+
+    def __init__(self) -> None:
+        self.size = 0
+        #: When `RoomRequests` first saw the stream wait.
+        self.since = float("inf")
+        self.is_in_crowd = False
+
+
 class GatewayState:
     """The hub's state for one gateway."""
 
@@ -39,6 +51,7 @@ class GatewayState:
         "crowded_out",
         "dirty",
         "free_bytes",
+        "has_live_shortage",
         "lacking",
         "number",
         "paces_fragments",
@@ -63,10 +76,11 @@ class GatewayState:
         self.budget = Budget()
         #: Streams whose next response has to wait until their own client, or others, have read more.
         self.crowded_out: dict[Stream, None] = {}
-        #: Streams that keep up but were crowded out by others, and the size of the response that each still waits for.
-        self.lacking: dict[Stream, int] = {}
-        #: The sum of those sizes at the latest `measure_shortage`.
+        #: Streams that were crowded out by others, although their own clients are not known to be slow.
+        self.lacking: dict[Stream, Shortage] = {}
+        #: The size of their responses at the latest `measure_shortage`, and whether one of their sessions kept up.
         self.wanted_bytes = 0
+        self.has_live_shortage = False
 
     def measure_shortage(self) -> int:
         share_bytes = self.share_bytes()
@@ -75,7 +89,8 @@ class GatewayState:
             is_behind = stream.session.is_slow or stream.session.unread_bytes >= share_bytes
             if is_behind or not (stream.victims or stream.unsynced):
                 del self.lacking[stream]
-        self.wanted_bytes = sum(self.lacking.values())
+        self.wanted_bytes = sum(each.size for each in self.lacking.values())
+        self.has_live_shortage = any(each.session.is_live for each in self.lacking)
         return self.wanted_bytes
 
     def small_bytes(self) -> int:
@@ -92,6 +107,7 @@ class Session:
         "_open_bytes",
         "_outbox",
         "gateway",
+        "has_pass",
         "is_live",
         "is_slow",
         "session_id",
@@ -109,6 +125,8 @@ class Session:
         self.is_live = False
         #: Whether the client was slow to read its latest responses. A session *keeps up* if it is live and not slow.
         self.is_slow = False
+        #: Whether `RoomRequests` has let the session use the budget's margin. It loses that right by being slow.
+        self.has_pass = False
         #: The deliveries built in this event loop iteration. New response bodies are appended to the last delivery.
         self._outbox: list[list[tuple[int, bytes]]] = []
         self._open_bytes = 0
@@ -225,13 +243,19 @@ class Stream:
         reserve_bytes = gateway.budget.bytes_max // LEVELS
         # The watchers of one range may all be slow, so they must leave room for ranges that have fewer watchers.
         has_reserve = keeps_up and size * (fan_out - 1) < gateway.budget.range_bytes()
-        has_turn = keeps_up or not gateway.wanted_bytes or size <= gateway.small_bytes()
-        if has_turn and gateway.budget.admits(
-            size, session.unread_bytes, count, has_reserve=has_reserve
+        is_small = size <= gateway.small_bytes()
+        has_turn = keeps_up or not gateway.has_live_shortage or is_small
+        has_share = session.unread_bytes < gateway.share_bytes()
+        if (session.has_pass and has_share and gateway.budget.has_margin()) or (
+            has_turn
+            and gateway.budget.admits(size, session.unread_bytes, count, has_reserve=has_reserve)
         ):
+            # The small responses of the stream's other watchers do not end the wait for a large one.
+            if self in gateway.lacking and (not is_small or size >= gateway.lacking[self].size):
+                del gateway.lacking[self]
             return True
-        if keeps_up and session.unread_bytes < gateway.share_bytes():
-            gateway.lacking[self] = min(size, reserve_bytes)
+        if has_share and not session.is_slow:
+            gateway.lacking.setdefault(self, Shortage()).size = min(size, reserve_bytes)
         gateway.crowded_out[self] = None
         return False
 
@@ -300,8 +324,6 @@ class Stream:
         self.credit_messages -= len(bodies)
         self.credit_bytes -= size
         self.session.gateway.free_bytes -= size
-        if self.session.gateway.lacking:
-            self.session.gateway.lacking.pop(self, None)
 
 
 def is_complete_at(watcher: Watcher, revision: Revision) -> bool:

@@ -22,9 +22,11 @@ _CHECK_SECONDS_MIN: Final = 0.001
 _CHECK_SECONDS_MAX: Final = 1.0
 #: A client is slow if it takes longer than this to read its responses. It then loses only its precedence.
 _SLOW_SECONDS: Final = 5.0
-#: How long the whole budget must stand still before clients are dropped to make room. While half of the reserve is
-#: left, only the watchers of a crowd's own range are waiting, so the crowd gets more time.
+#: How long most of the budget must stand still before clients are dropped to make room. While half of the reserve is
+#: left, only crowds are waiting, so the clients get more time.
 _STANDSTILL_SECONDS: Final = 10.0
+_FULL_STALL_SECONDS: Final = 3.0
+#: If all of a full budget stands still, no congested link can be the cause, and this time is enough.
 _FULL_STANDSTILL_SECONDS: Final = 1.0
 
 
@@ -122,23 +124,39 @@ class UnreadResponses:
                     slow.append(session_id)
         return WatchRead(self.budget.bytes_max, tuple(read), tuple(slow))
 
-    def make_room(self, size: int) -> None:
-        """Drop clients until ``size`` more bytes fit without the reserve, but only if none of them is reading.
+    def make_room(self, size: int, *, is_overdue: bool = False) -> None:
+        """Drop stalled clients until ``size`` more bytes fit without the reserve.
 
-        Their pace does not matter, because healthy clients that share a thin link are as slow as any others.
+        For an overdue session, drop any clients until the margin has room. The longest pauses go first. Pace does not
+        matter, because healthy clients that share a thin link are as slow as any others.
         """
-        seconds = _FULL_STANDSTILL_SECONDS if self.budget.is_reserve_low() else _STANDSTILL_SECONDS
+        budget = self.budget
         holders = [each for each in self._accounts.values() if each.counted_bytes > SHARE_BYTES_MIN]
-        if any(each.pause_seconds < seconds for each in holders):
-            return
-        used_bytes_max = self.budget.bytes_max * RESERVE_LEVEL // LEVELS - size
+        holders.sort(key=lambda each: each.read_at)
+        seconds = self._stall_seconds(holders)
+        used_bytes_max = budget.bytes_max * RESERVE_LEVEL // LEVELS - size
         for account in holders[:_CHECKS_PER_ITERATION_MAX]:
-            if self.budget.used_bytes > used_bytes_max:
-                self._drop(account, seconds)
+            if account.pause_seconds >= seconds and budget.used_bytes > used_bytes_max:
+                self._drop(account, f"the client has read nothing for {seconds:g} s")
+            elif is_overdue and not budget.has_margin():
+                self._drop(account, "other watchers need the memory of the unread responses")
 
-    def _drop(self, account: _Account, seconds: float) -> None:
+    def _stall_seconds(self, holders: list[_Account]) -> float:
+        """Return the pause from which a client counts as stalled.
+
+        A congested link starves some of its connections, so a pause counts only if it is the rule.
+        """
+        is_full = self.budget.is_reserve_low()
+        if is_full and all(each.pause_seconds >= _FULL_STANDSTILL_SECONDS for each in holders):
+            return _FULL_STANDSTILL_SECONDS
+        seconds = _FULL_STALL_SECONDS if is_full else _STANDSTILL_SECONDS
+        held_bytes = sum(each.counted_bytes for each in holders)
+        stalled_bytes = sum(each.counted_bytes for each in holders if each.pause_seconds >= seconds)
+        return seconds if 2 * stalled_bytes > held_bytes else float("inf")
+
+    def _drop(self, account: _Account, reason: str) -> None:
         self._refusals["slow-clients"] += 1
-        account.session.shed(ClientTooSlow(f"the client has read nothing for {seconds:g} s"))
+        account.session.shed(ClientTooSlow(reason))
 
     def _settle(self, account: _Account, now: float) -> int:
         """Return the number of bytes that a client has read since its last check, and schedule the next."""
@@ -157,5 +175,5 @@ class UnreadResponses:
         # On a congested link, TCP can starve a healthy client for minutes, and the reset could be lost too.
         is_draining = now - self._drained_at < _STANDSTILL_SECONDS
         if is_obstacle and not is_draining and self.budget.level() >= RESERVE_LEVEL:
-            self._drop(account, PAUSE_SECONDS_MAX)
+            self._drop(account, f"the client has read nothing for {PAUSE_SECONDS_MAX:g} s")
         return size

@@ -83,7 +83,7 @@ class WithHub:
                 WatchDelivery(each.session_id, each.bodies, is_crowded), self.now
             )
         for _, wanted in self.room.take(self.now):
-            self.gateway.watches.unread.make_room(wanted.body_bytes)
+            self.gateway.watches.unread.make_room(wanted.body_bytes, is_overdue=wanted.is_overdue)
         return bool(messages or deliveries)
 
     def run(self, *, has_quorum=True):

@@ -109,43 +109,99 @@ def test_stalled_clients_give_way_only_when_and_as_far_as_a_watcher_needs_it():
 
 def test_a_crowd_that_leaves_the_reserve_free_may_pause_for_longer():
     stage = with_budget(GrpcStage(), 1_000_000)
-    for _ in range(10):
+    for _ in range(15):
         request = pb.WatchRequest(create_request={"key": b"a"})
         stage.begin(stage.peer(reads=False), "Watch/Watch", request, is_last=False)
     stage.run()
     stage.store([PUT])
     wait(stage, 9)
-    assert stage.watchers_count == 10
+    assert stage.watchers_count == 15
     wait(stage, 3)
     assert stage.watchers_count == 8
 
 
-class ThinLink:
-    """Stands for the sockets of clients that share a link. Only the first client has a turn."""
+class Crowd:
+    """Stands for the sockets of slow clients. Each is sent a value of a size, and reads for some seconds."""
 
-    def __init__(self):
-        self.first_call, self.carried_bytes, self.disconnected = None, 0, []
+    def __init__(self, clients, keys_count=1_000):
+        self.stage = stage = with_budget(GrpcStage(), 4_000_000)
+        self._clients, self._calls, self.dropped = clients, {}, []
+        self._began = stage.now
+        stage.gateway.attach_sockets(self)
+        for at in range(len(clients)):
+            request = pb.WatchRequest(create_request={"key": b"%d" % (at % keys_count)})
+            stage.begin(stage.peer(reads=False), "Watch/Watch", request, is_last=False)
+        stage.run()
+        for at, (size, _) in enumerate(clients[:keys_count]):
+            stage.store([PutRequest(b"%d" % at, bytes(size))])
+            stage.run()
 
     def unsent_bytes(self, call):
-        self.first_call = self.first_call or call
-        return 1_000 - self.carried_bytes * (call == self.first_call)
+        at = self._calls.setdefault(call, len(self._calls))
+        if at >= len(self._clients):
+            return 0
+        return 10_000 - int(10 * min(self.stage.now - self._began, self._clients[at][1]))
 
     def disconnect(self, call):
-        self.disconnected.append(call)
+        self.dropped.append(self._calls[call])
 
 
-def test_nobody_is_dropped_while_the_budget_drains_however_slowly():
-    stage, _ = crowd_and_waiter((400_000, 400_000, 400_000), 1_000_000)
-    link = ThinLink()
-    stage.gateway.attach_sockets(link)
-    stage.store([PUT])
-    for _ in range(4 * int(PAUSE_SECONDS_MAX) + 20):
-        link.carried_bytes += 1
-        stage.turn(0.25)
+READS, FROZEN, FALTERS = (200_000, 999), (200_000, 0), (200_000, 1)
+#: Is older than the others and reads nothing, but holds too little to be worth dropping.
+TINY = (10_000, 0)
+
+
+@pytest.mark.parametrize(
+    ("clients", "keys_count", "delay", "size", "is_live", "dropped"),
+    [
+        ([READS, TINY, FALTERS, *[FROZEN] * 24], 27, 0, 200_000, True, range(3, 13)),
+        ([READS] * 80, 1, 0, 15_000, False, ()),
+        ([READS] * 26, 26, 3, 200_000, True, ()),
+        ([FROZEN] * 26, 1, 3, 200_000, False, ()),
+        ([TINY, *[READS] * 19, (500_000, 999)], 21, 0, 200_000, True, (1,)),
+        ([TINY, *[READS] * 18, FALTERS, (500_000, 999)], 21, 0, 200_000, False, (19,)),
+    ],
+    ids=[
+        "one reader does not shield the stalled",
+        "a smaller response is no part of a crowd",
+        "nor is a later one",
+        "a catch-up passes the crowd of one key",
+        "a reader gives way if the margin is full",
+        "but not before a client that has paused",
+    ],
+)
+def test_a_watcher_of_another_key_is_served_within_five_seconds(
+    clients, keys_count, delay, size, is_live, dropped
+):
+    crowd = Crowd(clients, keys_count)
+    stage = crowd.stage
+    wait(stage, delay)
+    client, revision = stage.client(), 2 + keys_count
+    if is_live:
+        client.send(create())
         stage.run()
-    assert link.disconnected == []
-    wait(stage, 3)
-    assert len(link.disconnected) == 2
+    stage.store([PutRequest(b"a", bytes(size))])
+    if not is_live:
+        client.send(create(start_revision=revision))
+    wait(stage, 5)
+    assert [each.events for each in client.read()] == [(), (revision,)]
+    assert crowd.dropped == list(dropped)
+
+
+def test_one_reader_does_not_shield_the_stalled_from_a_crowd_that_catches_up():
+    crowd = Crowd([READS, *[FROZEN] * 17], keys_count=1)
+    clients = [crowd.stage.client() for _ in range(6)]
+    for client in clients:
+        client.send(create(b"0", start_revision=2))
+    wait(crowd.stage, 12)
+    assert [client.read()[-1].events for client in clients] == [(2,)] * 6
+    assert 0 not in crowd.dropped
+
+
+def test_a_crowd_waits_for_its_readers_even_if_their_link_starves_some():
+    crowd = Crowd([READS, READS, FROZEN] * 9)
+    wait(crowd.stage, int(PAUSE_SECONDS_MAX) + 5)
+    assert (crowd.dropped, crowd.stage.watchers_count) == ([], 27)
 
 
 @pytest.mark.parametrize("step", [1, -1])
