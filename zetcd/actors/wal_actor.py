@@ -477,6 +477,7 @@ class WalActor(Actor):
             segments=storage.segment_ends(),
             pause_seconds=self._pressure.pause_seconds,
             repair_index=self._repair.needed_index,
+            first_index=storage.first_index,
         )
         self.mailbox.send(SNAPSHOT, size)
 

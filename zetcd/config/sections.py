@@ -259,8 +259,8 @@ class SnapshotConfig:
         shared=True,
     )
     #: Amount of new log data, in bytes, that triggers a checkpoint even if ``snapshot-count`` has not been reached.
-    #: Unless you raise this setting or ``snapshot-count``, a member with a fast or idle disk does not wait that long,
-    #: but only until the log has grown by 64 MiB and by the size of the previous checkpoint.
+    #: Unless you raise this setting or ``snapshot-count``, a member whose disk has room and is fast or idle does not
+    #: wait that long, but only until the log has grown by 64 MiB and by the size of the previous checkpoint.
     log_bytes_max: int = setting(
         1 * GIB, "bytes; limits log replay time", low=64 * KIB, high=1024 * GIB, shared=True
     )

@@ -33,6 +33,8 @@ class LogSize(Message, frozen=True, tag=220):
     #: Repairing the damaged log requires a verified checkpoint at or after this index. The value is 0 if the log is
     #: intact.
     repair_index: Index = 0
+    #: The index of the first entry that the log still holds.
+    first_index: Index = 0
 
 
 class CheckpointMark(Message, frozen=True, tag=221):

@@ -12,6 +12,7 @@ member.
 
 from __future__ import annotations
 
+import sys
 from collections.abc import Callable
 from contextlib import closing
 from pathlib import Path
@@ -56,9 +57,6 @@ PAUSES = CheckpointPauses()
 WAITING_SECONDS: Final = 0.01
 #: A disk is slow if the log asks for longer pauses than this, which it does when its syncs take more than 8 ms.
 _SLOW_DISK_PAUSE_SECONDS: Final = 0.04
-#: A throttled disk seems fast until a checkpoint exceeds its limit. An early checkpoint is abandoned if the disk
-#: becomes slow within this time.
-_TRIAL_SECONDS: Final = 3.0
 
 
 def _policy_options(config: Config) -> PolicyOptions:
@@ -68,8 +66,14 @@ def _policy_options(config: Config) -> PolicyOptions:
         config.snapshot_count > default.snapshot_count
         or own.log_bytes_max > default.snapshot.log_bytes_max
     )
-    early = None if is_deferred else default.snapshot.log_bytes_min
-    return PolicyOptions(config.snapshot_count, own.log_bytes_min, own.log_bytes_max, early)
+    return PolicyOptions(
+        entries_min=config.snapshot_count,
+        log_bytes_min=own.log_bytes_min,
+        log_bytes_max=own.log_bytes_max,
+        early_bytes_min=None if is_deferred else default.snapshot.log_bytes_min,
+        checkpoints_kept=own.checkpoints_kept,
+        catchup_entries=config.snapshot_catchup_entries,
+    )
 
 
 class Checkpointer:
@@ -96,7 +100,6 @@ class Checkpointer:
         self._pauses = pauses
         self._wal_dir = Path(config.wal_dir)
         self._options = _policy_options(config)
-        self._checkpoints_kept = config.snapshot.checkpoints_kept
         self._pause_seconds = files.slice_bytes / config.snapshot.write_bytes_per_second
         #: The log size that the wal actor last reported, or None before its first report.
         self._log_size: LogSize | None = None
@@ -110,9 +113,7 @@ class Checkpointer:
         self.peer_needed_index: Index = 0
         self._applied_index: Index = 0
         self._draft: CheckpointDraft | None = None
-        self._draft_started_at = self._trial_ends_at = 0.0
-        #: See `LogGrowth.abandoned_bytes`.
-        self._abandoned_bytes = 0
+        self._draft_started_at = 0.0
         #: The value of `LogSize.bytes_since_mark` when the current checkpoint was started.
         self._log_bytes_before = 0
         self._verification: Verification | None = None
@@ -197,7 +198,8 @@ class Checkpointer:
             self._reported_mark = index
 
     def _kept_count(self, newest: CheckpointInfo | None) -> int:
-        return kept_count(self._checkpoints_kept, 0 if newest is None else newest.store_bytes)
+        store_bytes = 0 if newest is None else newest.store_bytes
+        return kept_count(self._options.checkpoints_kept, store_bytes)
 
     def mark_missing(self, file_name: str) -> None:
         """Treat a checkpoint as missing, without reporting its damage again."""
@@ -228,11 +230,7 @@ class Checkpointer:
                 self._verification = None
 
     def _step(self, store: CheckpointSource | None, now: float) -> None:
-        if self._draft is not None and now < self._trial_ends_at and self._is_disk_slow():
-            self._drop_draft()
-            self._abandoned_bytes = self._log_bytes_before
-            self._log.info("postponed a checkpoint because the disk is slow")
-        elif self._draft is not None:
+        if self._draft is not None:
             self._step_draft(self._draft, now)
         elif self._verification is not None:
             self._step_verification(self._verification, now)
@@ -282,8 +280,9 @@ class Checkpointer:
             ),
             last_index=size.last_index,
             file_bytes=0 if newest is None else newest.trailer.file_bytes,
-            is_disk_slow=self._is_disk_slow(),
-            abandoned_bytes=self._abandoned_bytes,
+            is_disk_slow=size.pause_seconds > _SLOW_DISK_PAUSE_SECONDS,
+            first_index=size.first_index,
+            free_bytes=self._free_bytes(),
         )
         is_wanted = any(
             index < each <= self._applied_index
@@ -291,12 +290,13 @@ class Checkpointer:
         )
         if is_wanted or is_due(growth, self._options):
             self._begin_unless_converting(store, version, now)
-            if not is_wanted and not is_due(growth._replace(is_disk_slow=True), self._options):
-                self._trial_ends_at = now + _TRIAL_SECONDS
 
-    def _is_disk_slow(self) -> bool:
-        size = self._log_size
-        return size is not None and size.pause_seconds > _SLOW_DISK_PAUSE_SECONDS
+    def _free_bytes(self) -> int:
+        try:
+            return self._files.filesystem.free_bytes(self._files.directory)
+        except FileNotFoundError:
+            # The next checkpoint creates the directory again.
+            return sys.maxsize
 
     def _begin_unless_converting(
         self, store: CheckpointSource, version: object, now: float
@@ -336,7 +336,7 @@ class Checkpointer:
             self._newest = None
 
     def _begin(self, store: CheckpointSource, now: float) -> None:
-        self._draft_started_at = self._trial_ends_at = now
+        self._draft_started_at = now
         try:
             self._draft = self._files.begin(store)
         except OSError as error:
@@ -400,7 +400,6 @@ class Checkpointer:
         self._draft = None
         self._damaged = [name for name in self._damaged if name != info.name]
         self._created_count += 1
-        self._abandoned_bytes = 0
         self._bytes_written += info.trailer.file_bytes
         self._seconds_last = self._clock.now() - self._draft_started_at
         self.seconds.observe(self._seconds_last)

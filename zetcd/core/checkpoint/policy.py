@@ -6,6 +6,7 @@ until the log has grown by a quarter of the copy's size. It is then due after ``
 One entry can hold many requests, so that count does not bound the time to replay the log. A checkpoint is therefore
 also due *early*, as soon as the log is as large as the previous checkpoint's file, so that it about doubles the writes.
 A slow disk has no bandwidth to spare for that, so its log must first be several times as large as the copy.
+An early checkpoint is optional, so it is skipped if it would take space that the log and the store may need.
 
 Only applied entries count toward log growth, because a checkpoint taken during log replay covers only the entries
 applied so far.
@@ -27,6 +28,7 @@ Worked example with the defaults (a ``snapshot-count`` of 10,000 entries and at 
 
 from __future__ import annotations
 
+import sys
 from dataclasses import dataclass
 from typing import Final, NamedTuple
 
@@ -36,6 +38,8 @@ from zetcd.common.scalars import Index
 COPY_SHARE: Final = 4
 #: On a slow disk, an early checkpoint waits for a log of this many times ``copy_bytes``.
 _SLOW_DISK_COPIES: Final = 8
+#: Early checkpoints that do not release as much log as they add may take one in this many of the free bytes.
+_FREE_SHARE: Final = 10
 #: By default, a store of this size or smaller retains two checkpoints and the corresponding log. A larger store retains
 #: only one checkpoint to save space.
 SMALL_STORE_BYTES: Final = 128 * 1024 * 1024
@@ -53,6 +57,10 @@ class PolicyOptions:
     log_bytes_max: int
     #: Minimum log growth before an early checkpoint, or None if checkpoints are never early.
     early_bytes_min: int | None = None
+    #: The ``checkpoints-kept`` setting.
+    checkpoints_kept: int = 0
+    #: The number of entries that the log retains before a checkpoint.
+    catchup_entries: int = 0
 
 
 class LogGrowth(NamedTuple):
@@ -74,8 +82,10 @@ class LogGrowth(NamedTuple):
     file_bytes: int = 0
     #: Whether the log's recent syncs were slow.
     is_disk_slow: bool = False
-    #: The size of the log when an early checkpoint last slowed down the disk, or 0 if one has succeeded since.
-    abandoned_bytes: int = 0
+    #: The first index in the log.
+    first_index: Index = 0
+    #: The disk space that is available for checkpoints.
+    free_bytes: int = sys.maxsize
 
 
 def kept_count(configured: int, store_bytes: int) -> int:
@@ -101,7 +111,23 @@ def is_due(growth: LogGrowth, options: PolicyOptions) -> bool:
         return True
     if options.early_bytes_min is None or log_bytes < options.early_bytes_min:
         return False
-    if log_bytes >= _SLOW_DISK_COPIES * growth.copy_bytes:
+    is_worthwhile = log_bytes >= _SLOW_DISK_COPIES * growth.copy_bytes or (
+        not growth.is_disk_slow and log_bytes >= growth.file_bytes
+    )
+    return is_worthwhile and _has_room(growth, options, log_bytes)
+
+
+def _has_room(growth: LogGrowth, options: PolicyOptions, log_bytes: int) -> bool:
+    """Return whether an early checkpoint is small beside the free space, or releases as much log as it adds.
+
+    It cannot be deleted when space runs out, because a log whose marked checkpoint is missing counts as damaged.
+    """
+    bytes_max = min(growth.copy_bytes, growth.file_bytes + log_bytes)
+    kept_bytes = kept_count(options.checkpoints_kept, growth.copy_bytes) * bytes_max
+    if _FREE_SHARE * kept_bytes <= growth.free_bytes:
         return True
-    needed = max(growth.file_bytes, 2 * growth.abandoned_bytes)
-    return not growth.is_disk_slow and log_bytes >= needed
+    entries = growth.applied_index - growth.marked_index
+    surplus = growth.applied_index - options.catchup_entries - growth.first_index
+    released_bytes = log_bytes if surplus >= entries else log_bytes * surplus // max(1, entries)
+    # The log goes on growing, and nothing is released until the new file is complete.
+    return released_bytes >= bytes_max - growth.file_bytes and 2 * bytes_max <= growth.free_bytes

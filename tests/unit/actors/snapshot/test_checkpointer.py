@@ -254,34 +254,29 @@ def test_an_early_checkpoint_waits_while_the_disk_is_slow(bench: Bench) -> None:
         assert bench.indexes() == expected
 
 
-def test_an_early_checkpoint_that_slows_the_disk_waits_for_twice_the_log(bench: Bench) -> None:
+def test_an_early_checkpoint_is_finished_even_if_it_slows_the_disk(bench: Bench) -> None:
     bench.store.used_bytes = 100 << 20
     bench.store.apply(9)
     bench.checkpointer.log_size(LogSize(9, 0, 100 << 20))
     bench.turns(2)
-    for log_mib, pause, expected in ((101, 0.05, []), (199, 0.0, []), (200, 0.0, [9])):
-        bench.checkpointer.log_size(LogSize(9, 0, log_mib << 20, pause_seconds=pause))
-        bench.turns(12)
-        assert bench.indexes() == expected
-    assert [copy.is_open for copy in bench.store.copies] == [False, False]
+    bench.checkpointer.log_size(LogSize(9, 0, 101 << 20, pause_seconds=0.05))
+    bench.turns(12)
+    assert (bench.indexes(), len(bench.store.copies)) == ([9], 1)
 
 
 @pytest.mark.parametrize(
-    ("index", "wanted", "seconds"),
-    [(10, 0, 0.0), (9, 9, 0.0), (9, 0, 3.0)],
-    ids=["due by its entries", "awaited by a member", "past its trial"],
+    ("first_index", "room_mib", "is_made"),
+    [(1, 500, True), (6_000, 500, False), (6_000, 999, True)],
 )
-def test_any_other_checkpoint_continues_on_a_slow_disk(bench, index, wanted, seconds):
-    bench.store.used_bytes = 100 << 20
-    bench.store.apply(index)
-    bench.checkpointer.peer_needed_index = wanted
-    bench.checkpointer.log_size(LogSize(index, 0, 100 << 20))
-    bench.turns(2)
-    bench.clock.advance(seconds)
-    bench.checkpointer.log_size(LogSize(index, 0, 100 << 20, pause_seconds=0.05))
+def test_an_early_checkpoint_needs_ample_room_unless_it_releases_log(
+    bench, first_index, room_mib, is_made
+):
+    bench.checkpointer = bench.configured(Config(wal_dir="/no/log"))
+    bench.store.used_bytes, bench.disk.room_bytes = 40 << 20, room_mib << 20
+    bench.store.apply(9_000)
+    bench.checkpointer.log_size(LogSize(9_000, 0, 100 << 20, first_index=first_index))
     bench.turns(12)
-    assert bench.indexes() == [index]
-    assert len(bench.store.copies) == 1
+    assert (len(bench.store.copies), bench.checkpointer.failed_count) == (int(is_made), 0)
 
 
 def test_the_actor_sleeps_while_the_store_is_being_rebuilt(bench: Bench) -> None:

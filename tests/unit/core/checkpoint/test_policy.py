@@ -10,7 +10,7 @@ from zetcd.core.checkpoint.policy import LogGrowth, PolicyOptions, is_due, kept_
 
 MIB = 1 << 20
 OPTIONS = PolicyOptions(entries_min=10_000, log_bytes_min=64 * MIB, log_bytes_max=1024 * MIB)
-EARLY = PolicyOptions(10_000, 64 * MIB, 1024 * MIB, early_bytes_min=64 * MIB)
+EARLY = PolicyOptions(10_000, 64 * MIB, 1024 * MIB, early_bytes_min=64 * MIB, catchup_entries=5_000)
 
 
 @pytest.mark.parametrize(
@@ -52,6 +52,40 @@ def test_bytes_bound_the_log_however_requests_are_batched(
     growth = growth._replace(file_bytes=file_mib * MIB, is_disk_slow=is_slow)
     assert is_due(growth, EARLY)
     assert not is_due(growth._replace(bytes_since_mark=due_mib * MIB - 1), EARLY)
+
+
+def written_mib(options, volume_mib, entries_per_mib, store_mib_max):
+    """Return how much can be written before a volume is full, up to 5,000 MiB. The values do not compress."""
+    files, first = [(0, 0)], 0
+    for mib in range(1, 5_000):
+        (marked, file_mib), copy_mib = files[-1], min(mib, store_mib_max)
+        free_mib = volume_mib - (mib - first) - sum(size for _, size in files)
+        if free_mib < 0:
+            return mib
+        index = marked * entries_per_mib
+        growth = LogGrowth(
+            *(mib * entries_per_mib, index, (mib - marked) * MIB, index, copy_mib * MIB),
+            file_bytes=file_mib * MIB,
+            first_index=first * entries_per_mib,
+            free_bytes=free_mib * MIB,
+        )
+        if is_due(growth, options) and copy_mib <= free_mib:
+            files = [*files, (mib, copy_mib)][-kept_count(0, copy_mib * MIB) :]
+            first = max(0, files[0][0] - EARLY.catchup_entries // entries_per_mib)
+    return 5_000
+
+
+@pytest.mark.parametrize("volume_mib", [300, 800, 2_000, 4_000])
+@pytest.mark.parametrize("entries_per_mib", [1, 5, 20, 100])
+def test_early_checkpoints_cost_a_load_less_than_a_tenth_of_its_volume(volume_mib, entries_per_mib):
+    early, late = (
+        written_mib(each, volume_mib, entries_per_mib, 5_000) for each in (EARLY, OPTIONS)
+    )
+    assert early >= 0.9 * late
+
+
+def test_early_checkpoints_keep_the_log_of_a_small_store_from_filling_its_volume():
+    assert written_mib(OPTIONS, 800, 20, 50) < written_mib(EARLY, 800, 20, 50) == 5_000
 
 
 def test_during_a_replay_only_the_applied_log_counts() -> None:
