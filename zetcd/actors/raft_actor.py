@@ -47,6 +47,7 @@ from zetcd.config import Config
 from zetcd.core.raft.options import RaftStart
 from zetcd.core.raft.raw_node import RawNode
 from zetcd.core.raft.ready import Ready, SoftState
+from zetcd.core.raft.transfer import TIMEOUTS_MAX, Cause
 from zetcd.errors import ExitCode, MemberRemoved, NoLeader, Stopped
 from zetcd.messages.base import Message
 from zetcd.messages.codec import DECODE_ERRORS, UnionDecoder, encode
@@ -234,7 +235,9 @@ class RaftActor(Actor):
         self._reads = Reads(setting, links, self._route, self._metrics)
         self._feed = ApplyFeed(self.mailbox, self._ticker.seconds)
         self._writes = WalFeed(self.mailbox, wal_window_bytes(config))
-        self._stop_at = self._no_successor_at = 0.0
+        #: When a stopping member gives up waiting for a successor, and how far slow disks can postpone that.
+        self._stop_at = self._stop_at_latest = 0.0
+        self._no_successor_at = 0.0
         self._release = RaftLogRelease(lambda release: self.mailbox.send(WAL, release))
         self._snapshots = Snapshots(config, self.mailbox, self._peers)
         self.parts = Parts(self._own_part(), *self._other_parts())
@@ -327,8 +330,16 @@ class RaftActor(Actor):
             self._links.read_events()
             if self._liveness.is_repairing and (view := self._health.view_without_log(now)):
                 self.mailbox.send(SUPERVISOR, view)
-        if self.is_draining and (self._is_transfer_complete(now) or now >= self._stop_at):
+        if self.is_draining and (self._is_transfer_complete(now) or self._is_stop_due(now)):
             self.stop()
+
+    def _is_stop_due(self, now: float) -> bool:
+        is_transferring = self._core is not None and self._core.is_transferring
+        return now >= (self._stop_at_latest if is_transferring else self._stop_at)
+
+    def _await_successor(self, now: float) -> None:
+        """Delay the stop by an election timeout, during which the others may need this member's vote."""
+        self._stop_at = min(now + self._config.election_timeout / 1000, self._stop_at_latest)
 
     def _is_transfer_complete(self, now: float) -> bool:
         """Return whether a new leader has been in place long enough for peers to stop forwarding proposals here."""
@@ -683,6 +694,8 @@ class RaftActor(Actor):
         self._reads.leader_changed(self._info)
         self._metrics.record_leader_change(before, self._info)
         self._feed.flush()
+        if self.is_draining and before.role is Role.LEADER:
+            self._await_successor(self.clock.now())
         self._log.info(
             "leadership changed",
             term=state.term,
@@ -698,27 +711,27 @@ class RaftActor(Actor):
 
     def _on_transfer(self, request: TransferLeader) -> None:
         if self._core is not None:
-            self._transfer(self._core, request.target_id)
+            self._transfer(self._core, request.target_id, Cause.REQUEST)
 
-    def _transfer(self, core: RawNode, target: NodeID) -> None:
+    def _transfer(self, core: RawNode, target: NodeID, cause: Cause) -> None:
         # Submit the queued proposals first, because the core rejects proposals during a leadership transfer.
         self._proposals.flush(core, self.clock.now())
-        core.transfer_leader(target)
+        core.transfer_leader(target, cause)
 
     def shut_down(self, request: Shutdown, now: float) -> None:
         """Transfer leadership if another member can take over, then stop."""
         self.is_draining = self._changes.is_stopping = True
-        self._stop_at = self._no_successor_at = now
+        self._stop_at = self._stop_at_latest = self._no_successor_at = now
         core = self._core
         if (
             core is not None
             and self._info.role is Role.LEADER
             and any(not peer.is_learner for peer in core.status().progress)
         ):
-            # The core abandons a leadership transfer after one election timeout.
-            seconds = self._config.election_timeout / 1000
-            self._stop_at = now + min(seconds, request.drain_seconds * _TRANSFER_SHARE)
-            self._transfer(core, 0)
+            seconds = TIMEOUTS_MAX * self._config.election_timeout / 1000
+            self._stop_at_latest = now + min(seconds, request.drain_seconds * _TRANSFER_SHARE)
+            self._await_successor(now)
+            self._transfer(core, 0, Cause.STOP)
 
     def _on_status(self, sender: Address, request: RaftStatusRequest) -> None:
         status = None if self._core is None else self._core.status()

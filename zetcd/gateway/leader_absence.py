@@ -38,8 +38,11 @@ class LeaderAbsence:
             self.due_at = float("inf") if has_leader else now + self._timeout_seconds
 
     def expect_successor(self, now: float) -> None:
-        """Record that an election has started (as in a leadership transfer), so a new leader is expected shortly."""
-        self._successor_until = now + self._timeout_seconds / _ELECTION_TIMEOUTS
+        """Record that an election has started (as in a leadership transfer), so a new leader is expected shortly.
+
+        The candidate waits for two syncs in a row, which can take longer than one election timeout.
+        """
+        self._successor_until = now + self._timeout_seconds
 
     def is_handover(self, now: float) -> bool:
         """Whether a new leader is expected shortly, in which case calls that require a leader should wait."""

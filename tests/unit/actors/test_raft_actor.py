@@ -321,6 +321,18 @@ def test_a_leader_that_stops_hands_leadership_over_first(cluster: MemoryCluster)
     assert leader.supervisor.of(Drained)
 
 
+def test_a_leader_that_stops_waits_for_a_slow_vote(cluster: MemoryCluster) -> None:
+    leader = cluster.start()
+    term = leader.info.term
+    wals = [(other, other.actors.pop(WAL)) for other in cluster.others(leader)]
+    leader.shut_down(RAFT, drain_seconds=3.5)
+    cluster.advance(1.5)
+    assert leader.raft.is_running
+    for other, wal in wals:
+        other.actors[WAL] = wal
+    assert cluster.wait_for_leader(but=leader).info.term == term + 1
+
+
 def test_a_stopping_member_accepts_nothing_new(cluster: MemoryCluster) -> None:
     leader = cluster.start()
     leader.shut_down(RAFT)
@@ -329,12 +341,14 @@ def test_a_stopping_member_accepts_nothing_new(cluster: MemoryCluster) -> None:
     assert leader.gateway.of(ProposeRefused) == [ProposeRefused(batch_id, Stopped.number)]
 
 
-def test_a_leader_that_nobody_can_follow_stops_in_time(cluster: MemoryCluster) -> None:
+@pytest.mark.parametrize(("drain_seconds", "seconds"), [(1.0, 0.9), (5.0, 1.1)])
+def test_a_leader_that_nobody_can_follow_stops_in_time(cluster, drain_seconds, seconds):
     leader = cluster.start()
     for other in cluster.others(leader):
         other.kill()
-    leader.shut_down(RAFT, drain_seconds=1.0)
-    cluster.advance(0.9)
+    cluster.advance(0.1)
+    leader.shut_down(RAFT, drain_seconds=drain_seconds)
+    cluster.advance(seconds)
     assert not leader.raft.is_running
 
 

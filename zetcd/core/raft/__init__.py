@@ -60,6 +60,7 @@ Module overview
     `idle`         computes how many ticks can pass before any work is due
     `early_election` stops waiting for a leader whose connection has closed
     `priority`     selects the preferred leader among the eligible members
+    `transfer`     decides how long a leadership transfer may block proposals
 
 Sources
     In comments, "Raft" refers to Ongaro and Ousterhout, *In Search of an Understandable Consensus Algorithm* (extended

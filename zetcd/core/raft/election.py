@@ -7,6 +7,7 @@ from typing import TYPE_CHECKING
 from zetcd.core.raft import (
     early_election,
     fitness,
+    heartbeat,
     log_hold,
     membership,
     old_logs,
@@ -18,8 +19,10 @@ from zetcd.core.raft import (
     refill,
     replication,
     sync_probe,
+    transfer,
 )
 from zetcd.core.raft.quorum import VoteResult
+from zetcd.core.raft.transfer import Cause, Transfer
 from zetcd.messages.node import Role
 from zetcd.messages.raft import (
     EntryType,
@@ -32,7 +35,7 @@ from zetcd.messages.raft import (
 )
 
 if TYPE_CHECKING:
-    from zetcd.common.scalars import Index, NodeID, Term
+    from zetcd.common.scalars import Index, NodeID, Term, Ticks
     from zetcd.core.raft.raft import Raft
     from zetcd.messages.raft import TimeoutNow
 
@@ -372,11 +375,7 @@ def _become_leader(r: Raft) -> None:
 
 
 def tick_leader_period(r: Raft) -> None:
-    """Run the leader's periodic tasks once per election timeout.
-
-    The leader checks that it still has a quorum, resends snapshot offers, and aborts any unfinished leadership
-    transfer.
-    """
+    """Once per election timeout, resend snapshot offers and check that the leader still has a quorum."""
     replication.resend_snapshot_offers(r)
     refill.offer(r)
     log_hold.release_unneeded_holds(r)
@@ -386,8 +385,11 @@ def tick_leader_period(r: Raft) -> None:
         # §6.2).
         r.trace_event("hears no quorum")
         r.become_follower(r.term, 0)
-        return
-    if r.transferee:
+
+
+def abandon_overdue_transfer(r: Raft) -> None:
+    """Accept proposals again if the leadership transfer has taken too long (see `transfer`)."""
+    if r.transferee and transfer.is_overdue(r, is_unfit=_should_resign(r)):
         r.trace_event(f"gave up the transfer to {r.transferee:x}")
         r.transferee = 0
 
@@ -410,10 +412,10 @@ def _is_quorum_active(r: Raft) -> bool:
     return quorum.has_majority([each for each in r.conf.voters if each != recovering], counting)
 
 
-def request_transfer(r: Raft, target: NodeID) -> None:
+def request_transfer(r: Raft, target: NodeID, cause: Cause = Cause.REQUEST) -> None:
     """Transfer leadership to ``target``, or forward the request if this member is not the leader."""
     if r.is_leader:
-        _start_transfer(r, target, is_chosen=target != 0)
+        _start_transfer(r, target, cause, is_chosen=target != 0)
     elif r.leader:
         r.messages.append(ForwardTransfer(r.node_id, r.leader, r.term, target))
 
@@ -421,31 +423,38 @@ def request_transfer(r: Raft, target: NodeID) -> None:
 def handle_forward_transfer(r: Raft, m: ForwardTransfer) -> None:
     """Handle a leadership transfer request forwarded by another member."""
     if r.is_leader:
-        _start_transfer(r, m.transferee, is_chosen=m.transferee != 0)
+        _start_transfer(r, m.transferee, Cause.REQUEST, is_chosen=m.transferee != 0)
 
 
-def _start_transfer(r: Raft, target: NodeID, *, is_chosen: bool = False) -> None:
+def _start_transfer(r: Raft, target: NodeID, cause: Cause, *, is_chosen: bool = False) -> None:
     """Stop accepting proposals, bring ``target`` up to date, and tell it to campaign (thesis §3.10)."""
-    target = target or _best_successor(r)
+    target = target or _best_successor(r, 2 * r.options.heartbeat_ticks)
     progress = r.progress.get(target)
     if progress is None or progress.is_learner or target == r.transferee:
         return
     r.trace_event(f"hands over to {target:x}")
     r.transferee = target
     r.preference.is_transferee_chosen = is_chosen
-    # Allow one full election timeout for the transfer to complete.
+    r.transfer = Transfer(cause, r.fitness.now)
     r.election_elapsed = 0
+    if r.transfer.is_planned:
+        # The response precedes the target's campaign, and so tells its silence from that of a dead member.
+        heartbeat.send_heartbeat(r, target)
     replication.send_timeout_now_if_ready(r)
 
 
-def _best_successor(r: Raft) -> NodeID:
-    """Return the best active voter, ranked by fitness, priority and match index, or 0 if there is none."""
+def _best_successor(r: Raft, silent_ticks: Ticks = 0) -> NodeID:
+    """Return the best active voter, ranked by fitness, priority and match index, or 0 if there is none.
+
+    Each quorum check resets `recent_active`. A caller that cannot try again therefore also accepts a voter that has
+    responded within ``silent_ticks``.
+    """
+    since = max(0, r.fitness.now - silent_ticks)
     candidates = [
         (progress.is_fit, priority.of_peer(r, progress), progress.match_index, -peer)
         for peer, progress in r.progress.items()
-        # `recent_active` alone is not enough, because each quorum check resets it. Also consider peers with a nonzero
-        # priority, since a peer's priority is nonzero only while the peer is keeping up.
-        if (progress.recent_active or priority.of_peer(r, progress)) and not progress.is_learner
+        if not progress.is_learner
+        and (progress.recent_active or progress.heard_at > since or priority.of_peer(r, progress))
     ]
     return -max(candidates)[3] if candidates else 0
 
@@ -483,12 +492,14 @@ def transfer_if_due(r: Raft) -> None:
             f"has priority {r.options.priority}, and {target:x} has {r.progress[target].priority}"
         )
         priority.record_transfer(r, target)
+        cause = Cause.PRIORITY
     else:
         r.trace_event("is not fit to lead")
+        cause = Cause.FITNESS
     r.fitness.next_transfer_at = r.fitness.now + 2 * r.options.election_ticks
     # A transfer to a peer that cannot catch up would only block proposals.
     if not (fitness.is_storage_stalled(r) and sync_probe.needs_leader_disk(r, r.progress[target])):
-        _start_transfer(r, target)
+        _start_transfer(r, target, cause)
 
 
 def _should_resign(r: Raft) -> bool:

@@ -35,6 +35,7 @@ from zetcd.core.raft.priority import Preference
 from zetcd.core.raft.progress import Progress
 from zetcd.core.raft.read_only import ReadOnly
 from zetcd.core.raft.recovery import RecoveryResponses
+from zetcd.core.raft.transfer import Cause, Transfer
 from zetcd.messages.node import Role
 from zetcd.messages.raft import (
     Append,
@@ -125,6 +126,7 @@ class Raft:
         "term",
         "term_start",
         "trace",
+        "transfer",
         "transferee",
         "vote",
         "votes",
@@ -185,6 +187,7 @@ class Raft:
         self.term_start: TermStart | None = None
         #: The target of the leadership transfer in progress, or 0 if there is none.
         self.transferee: NodeID = 0
+        self.transfer = Transfer(Cause.FITNESS, 0)
         self.preference = Preference()
         #: The latest snapshot that is available to send to peers, or None if there is none yet.
         self.snapshot: SnapshotMetadata | None = start.snapshot if start.snapshot.index else None
@@ -389,6 +392,7 @@ def tick(r: Raft) -> None:
         if r.election_elapsed >= r.options.election_ticks:
             r.election_elapsed = 0
             election.tick_leader_period(r)
+        election.abandon_overdue_transfer(r)
         if r.is_leader and r.heartbeat_elapsed >= r.options.heartbeat_ticks:
             r.heartbeat_elapsed = 0
             heartbeat.broadcast_heartbeat(r)

@@ -28,6 +28,7 @@ from zetcd.core.raft import (
 from zetcd.core.raft.raft import Raft, step, tick
 from zetcd.core.raft.ready import Ready, RefusalReason, SoftState
 from zetcd.core.raft.status import CoreStatus, PeerStatus, UnackedAppend
+from zetcd.core.raft.transfer import Cause
 
 if TYPE_CHECKING:
     from collections.abc import Sequence
@@ -119,14 +120,14 @@ class RawNode:
         """
         read_only.read_index(self._raft, context)
 
-    def transfer_leader(self, target: NodeID = 0) -> None:
+    def transfer_leader(self, target: NodeID = 0, cause: Cause = Cause.REQUEST) -> None:
         """Transfer leadership to ``target``, or forward the request to the leader.
 
         If ``target`` is 0, the best voter is chosen based on its fitness to lead, priority and log length.
 
         The request is ignored if there is no leader, or if ``target`` is not a voter or is already the leader.
         """
-        election.request_transfer(self._raft, target)
+        election.request_transfer(self._raft, target, cause)
 
     def set_wants_commit_updates(self, *, wants_commit_updates: bool) -> None:
         """Set whether this node has clients that are waiting to be notified of every commit.
@@ -340,6 +341,11 @@ class RawNode:
     def is_leader(self) -> bool:
         """Whether this member is the leader of the current term."""
         return self._raft.is_leader
+
+    @property
+    def is_transferring(self) -> bool:
+        """Whether this leader is waiting for a leadership transfer."""
+        return self._raft.transferee != 0
 
     @property
     def is_fit(self) -> bool:

@@ -279,6 +279,8 @@ def handle_heartbeat_resp(r: Raft, m: HeartbeatResp) -> None:
     progress.heard_at = r.fitness.now
     progress.wants_commit_updates = m.wants_commit_updates
     progress.is_fit = m.is_fit
+    if m.sender == r.transferee:
+        r.transfer.has_answered = True
     if m.probe_index >= progress.echoed_probe:
         progress.echoed_probe = m.probe_index
         progress.no_backlog_at = 0 if m.has_backlog else r.fitness.now
@@ -404,6 +406,7 @@ def send_timeout_now_if_ready(r: Raft) -> None:
     """
     progress = r.progress.get(r.transferee)
     if progress is not None and progress.match_index == r.log.last_index == r.log.committed:
+        r.transfer.told_at = r.fitness.now
         is_chosen = r.preference.is_transferee_chosen
         r.messages.append(TimeoutNow(r.node_id, r.transferee, r.term, is_chosen=is_chosen))
         r.trace_event(f"sends TimeoutNow to {r.transferee:x}")

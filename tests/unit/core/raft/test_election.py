@@ -209,7 +209,7 @@ def test_transfer_to_a_complete_log() -> None:
     acknowledge(node, 1, 2, 3)
     persist(node)
     node.transfer_leader(3)
-    assert persist(node) == [TimeoutNow(1, 3, node.term, is_chosen=True)]
+    assert persist(node)[-1] == TimeoutNow(1, 3, node.term, is_chosen=True)
     assert node.status().transferee == 3
     assert node.propose([(EntryType.NORMAL, b"x")]) is RefusalReason.TRANSFERRING
     node.step(HeartbeatResp(2, 1, node.term))
@@ -243,6 +243,15 @@ def test_best_successor_is_alive_and_longest() -> None:
     node._raft.progress[3].recent_active = False
     node.transfer_leader(0)
     assert node.status().transferee == 4
+
+
+def test_a_stop_right_after_a_quorum_check_finds_a_successor():
+    node = leader_of()
+    for _ in range(10):
+        node.step(HeartbeatResp(3, 1, node.term))
+        node.tick()
+    node.transfer_leader(0)
+    assert node.status().transferee == 3
 
 
 def test_campaign_waits_for_an_uncommitted_snapshot_write() -> None:

@@ -60,10 +60,10 @@ def test_a_call_that_requires_a_leader_waits_for_the_end_of_a_handover():
     stage = EtcdStage()
     peer = stage.peer()
     stage.step_node(LeaderInfo(TERM + 1, 0, Role.FOLLOWER))
-    for stream, seconds in ((1, 0.0), (3, stage.options.election_timeout_seconds)):
+    for stream, timeouts in ((1, 2), (3, 1)):
         begin_put(peer, stream, (b"hasleader", b"true"))
         peer.send(data(stream, PUT, is_last=True))
-        stage.turn(seconds)
+        stage.turn(timeouts * stage.options.election_timeout_seconds)
     stage.step_node(LeaderInfo(TERM + 1, NODE + 1, Role.FOLLOWER))
     stage.finish()
     assert peer.status(1)[0] == Code.OK
