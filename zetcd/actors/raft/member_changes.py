@@ -16,6 +16,7 @@ from zetcd.core.membership import LeaderView, Rules, check
 from zetcd.core.raft.lone_member import successor_id
 from zetcd.core.raft.raw_node import RawNode
 from zetcd.core.raft.status import CoreStatus
+from zetcd.core.raft.transfer import Cause
 from zetcd.errors import InvalidArgument, NoLeader, NotLeader, RequestTooManyRequests, ZetcdError
 from zetcd.messages.codec import DECODE_ERRORS, encode
 from zetcd.messages.node import ChangeMember, ChangeMemberRefused, MemberTable, MetricSample
@@ -155,11 +156,12 @@ class MemberChanges:
         """Spend up to one election timeout trying to transfer leadership. Return True while still trying.
 
         A leader steps down as soon as its own removal is committed. If the other members missed that commit, they might
-        still need the removed member's vote to elect a new leader.
+        still need the removed member's vote to elect a new leader. On slow disks, the transfer can take longer, and the
+        core refuses the removal meanwhile.
         """
         if now >= self._transfer_until + _TRANSFER_RETRY_TIMEOUTS * self._election_seconds:
             self._transfer_until = now + self._election_seconds
-            core.transfer_leader()
+            core.transfer_leader(cause=Cause.STOP)
         return now < self._transfer_until
 
 

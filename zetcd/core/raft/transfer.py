@@ -32,6 +32,7 @@ class Cause(IntEnum):
     FITNESS = 0
     PRIORITY = 1
     REQUEST = 2
+    #: The leader is stopping or being removed, so an election follows in any case.
     STOP = 3
 
 
