@@ -20,12 +20,14 @@ from zetcd.errors import Code, InvalidArgument
 from zetcd.gateway.etcd.proto import rpc_pb2 as pb
 from zetcd.health.verdict import MemberState, Severity
 from zetcd.health.verdict.standby import ReplicationObstacle, explain_obstacle
-from zetcd.messages.standby import StandbyQuery, StandbyStatus
+from zetcd.messages.standby import StandbyQuery, StandbyStatus, SwitchRequest
 from zetcd.runtime.standby_socket import MemberSocket
 from zetcd.runtime.tls.contexts import server_side
 from zetcd.standby import comparison, probes
 from zetcd.standby.bypass import bypasses
+from zetcd.standby.command import TIMEOUT_SECONDS
 from zetcd.standby.comparison import Difference
+from zetcd.standby.cutover import PAUSE_SECONDS_MAX
 from zetcd.standby.fence import SourceFence
 from zetcd.standby.local_etcd import LocalEtcd
 from zetcd.standby.source import SourceClient, SourceError, SourceOptions, Stream
@@ -34,6 +36,8 @@ from zetcd.supervision.status_query import query_status
 _LAG_SECONDS_MAX: Final = 0.2
 #: How long to wait for the replication lag to drop to an acceptable level.
 _LAG_TIMEOUT_SECONDS: Final = 3.0
+#: A cluster counts as too slow only if this many measurements in a row say so.
+_TIMINGS: Final = 3
 #: In these etcd versions, a NOSPACE alarm overrides the fence.
 _WEAK_FENCE: Final = ("3.4.", "3.5.")
 _NEAR_QUOTA: Final = 0.9
@@ -84,7 +88,7 @@ def standby_problems(config: Config, status: StandbyStatus) -> Iterator[str]:
 def source_problems(
     fence: SourceFence, member: MemberSocket, status: StandbyStatus
 ) -> Iterator[str]:
-    """Yield any problems caused by alarms on the source or by replication lag. May raise `SourceError`."""
+    """Yield any problems caused by alarms on the source, slow logs or lag. May raise `SourceError`."""
     state = fence.state()
     for each in state.obstacles:
         yield f"{each[0].upper()}{each[1:]}. Resolve this before cutting over."
@@ -97,8 +101,29 @@ def source_problems(
     elif state.revision < status.revision:
         detail = f"the source is at revision {state.revision}, but the standby is already at {status.revision}"
         yield _sentences(ReplicationObstacle.DIVERGED, detail)
-    elif not state.obstacles and (behind := lag(fence, member)):
-        yield behind
+    elif not state.obstacles and (problem := _slowness(fence, member) or lag(fence, member)):
+        yield problem
+
+
+def _slowness(fence: SourceFence, member: MemberSocket) -> str:
+    """Return why an attempt is bound to time out, or "". Undoing it would pause clients for several more syncs.
+
+    Before it can promote, an attempt waits for at least two entries on the standby and three on the source.
+    """
+    standby = source = float("inf")
+    for _ in range(_TIMINGS):
+        began = monotonic()
+        member.request(SwitchRequest(), TIMEOUT_SECONDS)
+        between = monotonic()
+        fence.state()
+        standby, source = min(standby, between - began), min(source, monotonic() - between)
+        if 2 * standby + 3 * source < PAUSE_SECONDS_MAX:
+            return ""
+    return (
+        f"A disk or the network is slow: a step takes {standby:.2f} s on the standby and {source:.2f} s on the "
+        f"source. A cutover needs two steps on the standby and three on the source within {PAUSE_SECONDS_MAX} s. "
+        "Check zetcd status on both clusters."
+    )
 
 
 def client_differences(

@@ -166,8 +166,9 @@ def attempts_that_fail_leave_etcd_as_it_was(etcd, config, member, fence):
 
 
 def test_two_clusters_exchange_their_roles_and_one_is_lost(tmp_path):
+    delay = tmp_path / "delay"
     with (
-        Cluster(tmp_path / "east", 1) as east,
+        Cluster(tmp_path / "east", 1, f'[wal]\ntest-fdatasync-delay-file = "{delay}"\n') as east,
         Standby(tmp_path / "west", Zetcd(east)) as west,
         Process(tmp_path / "replicator.log") as replicator,
     ):
@@ -187,6 +188,9 @@ def test_two_clusters_exchange_their_roles_and_one_is_lost(tmp_path):
             assert "Check the --from flag" in said
             wait_until(socket_path(first.config).exists, "the primary knows of its replicator")
             assert "is a primary" in cut_over(first.config, from_west)
+            delay.write_text("550")
+            assert "3/7" not in expect("A disk or the network is slow", second.config, from_east)
+            delay.write_text("0")
 
             with a.watch(b"key") as at_east, b.watch(b"key") as at_west:
                 said = expect("The source is now this cluster's standby.", second.config, from_east)
