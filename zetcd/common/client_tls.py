@@ -4,6 +4,9 @@ from __future__ import annotations
 
 import ssl
 
+#: OpenSSL's X509_V_ERR_HOSTNAME_MISMATCH.
+_HOSTNAME_MISMATCH = 62
+
 
 def client_context() -> ssl.SSLContext:
     """Return a context for gRPC that follows Go's verification rules, and has no certificates yet."""
@@ -12,4 +15,14 @@ def client_context() -> ssl.SSLContext:
     # Go accepts an intermediate CA as a trust anchor, and accepts certificates without key identifiers.
     context.verify_flags |= ssl.VERIFY_X509_PARTIAL_CHAIN
     context.verify_flags &= ~ssl.VERIFY_X509_STRICT
+    # Otherwise, a client certificate for a user who is named like a host would pass for that host.
+    context.hostname_checks_common_name = False
     return context
+
+
+def why_unverified(error: OSError) -> str:
+    """Return the reason for a failed handshake. For a wrong host name, say where the certificate must have it."""
+    reason = str(getattr(error, "verify_message", error))
+    if getattr(error, "verify_code", 0) == _HOSTNAME_MISMATCH:
+        reason += " It lacks that name among its subject alternative names, and the common name does not count."
+    return reason

@@ -129,6 +129,7 @@ def tls_context(
     purpose = ssl.Purpose.CLIENT_AUTH if subject.hosts else ssl.Purpose.SERVER_AUTH
     context = ssl.create_default_context(purpose, cadata=trusted)
     context.verify_mode = ssl.CERT_REQUIRED
+    context.hostname_checks_common_name = False
     context.set_alpn_protocols(protocols)
     with _memory_file(_temporary_identity(issuer, subject)) as path:
         context.load_cert_chain(path)

@@ -13,6 +13,7 @@ from typing import Final
 
 from zetcd.client.grpc.transport import tls_context
 from zetcd.client.web import TlsOptions, WebAddress, parse_web_address
+from zetcd.common.client_tls import why_unverified
 from zetcd.config import Config
 from zetcd.config.standby_checks import pass_target
 from zetcd.core.standby import passes_through
@@ -303,7 +304,7 @@ class EtcdEndpoints:
         except OSError as error:
             yield (
                 f"Clients connecting to {address} would reject this member's certificate: "
-                f"{getattr(error, 'verify_message', error)} Configure [client-transport-security] with etcd's "
+                f"{why_unverified(error)} Configure [client-transport-security] with etcd's "
                 "certificate and key."
             )
             return

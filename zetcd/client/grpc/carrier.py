@@ -21,6 +21,7 @@ from zetcd.api.http2.frames import SETTINGS
 from zetcd.client.forks import OwnerProcess
 from zetcd.client.ports import advice
 from zetcd.client.web import WebAddress
+from zetcd.common.client_tls import why_unverified
 
 _READ_BYTES: Final = 256 * 1024
 #: The maximum number of bytes to buffer while the client is not reading. Above this limit, backpressure is applied to
@@ -127,7 +128,7 @@ class Relay:
                     )
                     self._explain(f"the server closed the connection without responding{hint}")
             except ssl.SSLCertVerificationError as error:
-                self._fail(f"the server's certificate failed verification: {error.verify_message}")
+                self._fail(f"the server's certificate failed verification: {why_unverified(error)}")
             except ssl.SSLError as error:
                 self._on_tls_error(error)
             except TimeoutError:

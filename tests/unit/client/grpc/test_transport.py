@@ -140,6 +140,20 @@ def test_tls_with_certificates_on_both_sides(authority: Authority) -> None:
                 client.put(b"k")
 
 
+@pytest.mark.parametrize("addresses", [(), (HOST,)])
+def test_a_common_name_does_not_name_a_host(authority: Authority, addresses: tuple[str]) -> None:
+    issued = authority.issue("localhost", addresses=addresses)
+    context = ssl.SSLContext(ssl.PROTOCOL_TLS_SERVER)
+    context.load_cert_chain(issued.certificate, issued.key)
+    tls = TlsOptions(ca_file=str(authority.file), server_name="localhost")
+    with (
+        stream(EtcdLike(context).serve) as port,
+        Client(f"https://{HOST}:{port}", options=ClientOptions(tls=tls, timeout=30)) as client,
+        pytest.raises(NotConnected, match=r"'localhost'.*subject alternative names"),
+    ):
+        client.put(b"k")
+
+
 def test_a_client_is_told_to_renew_its_expired_certificate(authority: Authority) -> None:
     own = authority.issue("client", days=-0.001)
     tls = TlsOptions(
