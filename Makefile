@@ -266,6 +266,9 @@ test-install: $(DEV) $(BUILD) ## install each client into a new project as its R
 
 ##@ Third-party clients and servers
 
+command-lines: $(DEV) $(BUILD) ## run generated command lines with our tools and with etcdctl and etcdutl, and compare the results (SEED=n replays one, COUNT=n runs n lines, JOBS=2)
+	@$(FORWARD)
+
 clients: $(DEV) $(BUILD) ## test third-party Go, Python, Node.js, Rust and Java clients (some take minutes to build)
 	@$(FORWARD)
 

@@ -68,6 +68,12 @@ class NameServer:
         return head + question[12 : at + 5] + record
 
 
+def has_namespaces() -> bool:
+    """Return whether the current user can create network and mount namespaces."""
+    command = ["unshare", "--map-root-user", "--net", "--mount", "ip", "link", "set", "lo", "up"]
+    return subprocess.run(command, capture_output=True, check=False).returncode == 0
+
+
 def run_apart(module: str, *arguments: str) -> subprocess.CompletedProcess[str]:
     """Run a module that calls `in_network_of_its_own` in a new set of namespaces."""
     command = ["unshare", "--map-root-user", "--net", "--mount", sys.executable, "-m", module]

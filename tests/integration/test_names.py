@@ -2,7 +2,6 @@
 
 from __future__ import annotations
 
-import subprocess
 import sys
 import time
 from collections.abc import Callable, Iterator
@@ -12,15 +11,14 @@ from pathlib import Path
 import pytest
 
 from tests.integration.cluster import Cluster, Node, client_of, wait_until
-from tests.integration.name_server import NameServer, in_network_of_its_own, run_apart
+from tests.integration.name_server import (
+    NameServer,
+    has_namespaces,
+    in_network_of_its_own,
+    run_apart,
+)
 
 pytestmark = pytest.mark.integration
-
-
-def has_namespaces() -> bool:
-    """Return whether the current user can create network and mount namespaces."""
-    command = ["unshare", "--map-root-user", "--net", "--mount", "ip", "link", "set", "lo", "up"]
-    return subprocess.run(command, capture_output=True, check=False).returncode == 0
 
 
 @pytest.mark.skipif(not has_namespaces(), reason="it takes a network of its own (unshare, ip)")

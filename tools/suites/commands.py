@@ -260,6 +260,7 @@ def _clients_and_platforms() -> dict[str, str | list[str]]:
         ),
         "test-clients": pytest("-v", native),
         "test-install": pytest('-v -m "built or clients"', native),
+        "command-lines": suite("tests.differential.tools", seeds(5000), options("JOBS")),
         "clients": [
             NEED_APISERVER,
             f"env APISERVER={APISERVER} {pytest('-m clients -v tests/integration/etcd_api')}",

@@ -82,6 +82,7 @@ LONG_SUITES = (
     Suite("disasters", 4, "COUNT=3", (SYSTEMD,)),
     Suite("test-sources", 5, "PYTEST='-k an_etcd_is_followed'", ("go",)),
     Suite("test-load", 2, "MATCH=puts", ("go",)),
+    Suite("command-lines", 8, "COUNT=2000", ("go", "unshare", "ip")),
     Suite("test-frameworks", 3),
     Suite("test-s3", 2, needs=("micromamba",)),
     Suite("clients", 6, needs=(*TOOLCHAINS, "micromamba", "patroni")),

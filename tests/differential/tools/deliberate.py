@@ -1,0 +1,96 @@
+"""The deliberate differences between our tools and etcd's. Each name is a row of a table in docs/coding/zetcdctl.md."""
+
+from __future__ import annotations
+
+import re
+from collections.abc import Callable
+from typing import NamedTuple
+
+from tests.differential.tools.lines import DAMAGED, Line
+from tests.differential.tools.stage import Outcome
+
+
+class Met(NamedTuple):
+    """A line whose outcomes differ."""
+
+    line: Line
+    ours: Outcome
+    theirs: Outcome
+
+    @property
+    def format(self) -> str:
+        return ["simple", *self.line.values("write-out")][-1]
+
+    @property
+    def we_refuse(self) -> bool:
+        """Whether our tool failed, and changed nothing."""
+        return not (self.ours.succeeded or self.ours.state or self.ours.files)
+
+    @property
+    def only_we_accept(self) -> bool:
+        return self.ours.succeeded and not self.theirs.succeeded
+
+    def is_same_without(self, pattern: str, *commands: str) -> bool:
+        """Return whether the line runs one of the commands, and only the parts of stdout that match differ."""
+        ours, theirs = (
+            each._replace(stdout=re.sub(pattern, "", each.stdout))
+            for each in (self.ours, self.theirs)
+        )
+        return self.line.command.startswith(commands) and not ours.differs_in(theirs)
+
+
+def _only_theirs_leaves(met: Met, part: str) -> bool:
+    return met.ours.differs_in(met.theirs) == [part] and not getattr(met.ours, part)
+
+
+DELIBERATE: dict[str, Callable[[Met], bool]] = {
+    # This excuses nothing: etcdctl runs without the variable, and ours must do the same with it.
+    "a flag and its variable are both set": lambda _: False,
+    "`-w protobuf`": lambda met: met.we_refuse and met.format == "protobuf",
+    "the command lacks the output format": lambda met: (
+        met.we_refuse and "not supported as output format" in met.theirs.stderr
+    ),
+    "an argument too many": lambda met: (
+        met.we_refuse and met.line.has_surplus and "argument" in met.ours.stderr
+    ),
+    "the borders of `-w table`": lambda met: (
+        met.format == "table" and met.is_same_without(r"(?m)^[+┌├└].*\n?|[|│]|\n", "")
+    ),
+    "`-w json` or `fields` in `compaction` and `alarm disarm`": lambda met: (
+        met.format in ("json", "fields")
+        and met.is_same_without("(?s).*", "compaction", "alarm disarm")
+    ),
+    "`-w fields` in `endpoint health` and `endpoint status`": lambda met: (
+        met.format == "fields" and met.is_same_without('"RaftTerm" : #\n|"', "endpoint")
+    ),
+    "`-w fields` in `member add`": lambda met: (
+        (met.line.command, met.format) == ("member add", "fields")
+        and met.only_we_accept
+        and met.ours.state == met.theirs.state
+    ),
+    "an endpoint is unhealthy": lambda met: (
+        met.format in ("json", "fields", "table")
+        and not met.ours.succeeded
+        and met.ours.stdout.count("false") == met.theirs.stdout.count("false")
+        and met.is_same_without("(?s).*", "endpoint health")
+    ),
+    "a TTL has a unit": lambda met: met.only_we_accept and "10m" in met.line.words,
+    "a password prompt": lambda met: met.is_same_without(
+        r"(?m)^(Type p|P)assword of .*\n", "user add"
+    ),
+    "`member add` succeeds": lambda met: met.is_same_without(r"(?m)^(#.*)?\n", "member add"),
+    "the job of `lock` ends": lambda met: (
+        met.line.command == "lock"
+        and _only_theirs_leaves(met, "state")
+        and met.theirs.state == "leases 2"
+    ),
+    "`snapshot restore` succeeds": lambda met: met.is_same_without(
+        r"(?s)^Restored .*", "snapshot restore"
+    ),
+    "`snapshot restore` fails": lambda met: met.we_refuse and _only_theirs_leaves(met, "files"),
+    "`snapshot status` or `hashkv` reads a file with a wrong hash": lambda met: (
+        met.we_refuse
+        and met.line.command in ("snapshot status", "hashkv")
+        and DAMAGED in met.line.words
+    ),
+}
