@@ -18,7 +18,7 @@ from zetcd.messages.base import Message
 from zetcd.messages.codec import UnionDecoder
 from zetcd.messages.node import ActorGone, AuditLines, AuditWritten, Hello, MetricSample, Shutdown
 from zetcd.runtime.clock import Clock
-from zetcd.runtime.files.disk_errors import describe_error
+from zetcd.runtime.files.disk_errors import describe_error, last_step
 from zetcd.runtime.files.rotating_file import RotatingFile
 from zetcd.runtime.mailbox import Address, Mailbox
 from zetcd.runtime.sockets.inlet import Pollable
@@ -61,7 +61,10 @@ class AuditActor(Actor):
             self._file.write(batch.lines)
         except OSError as error:
             if not self._is_failing:
-                self._log.error("the audit log cannot be written", error=describe_error(error))
+                self._log.error(
+                    "the audit log cannot be written",
+                    error=describe_error(error) + last_step(error),
+                )
             self._is_failing = True
             if not self._is_required:
                 self._lost_now += batch.count

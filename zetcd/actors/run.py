@@ -26,7 +26,7 @@ from zetcd.errors import ExitCode, WalCorruption, ZetcdError, cause_of, exit_cod
 from zetcd.messages.codec import UnionDecoder
 from zetcd.messages.node import ActorRole
 from zetcd.runtime.clock import Clock, SystemClock
-from zetcd.runtime.files.disk_errors import describe_error
+from zetcd.runtime.files.disk_errors import describe_error, last_step
 from zetcd.runtime.files.durable import ReadFailed
 from zetcd.runtime.mailbox import Address, Mailbox, ZmqMailbox
 from zetcd.runtime.memory_budget import fit_batches
@@ -180,7 +180,7 @@ def exit_code_after(error: Exception, config: Config, role: ActorRole) -> ExitCo
 def _log_error(error: Exception, config: Config, role: ActorRole) -> ExitCode:
     log: structlog.stdlib.BoundLogger = structlog.get_logger()
     if isinstance(error, ZetcdError):
-        log.error("actor stopped", error=error.text, detail=cause_of(error))
+        log.error("actor stopped", error=error.text, detail=cause_of(error) + last_step(error))
         # Outside the wal actor, `WalCorruption` means that the history file is damaged. The wal actor repairs that
         # file, so a restart can succeed.
         may_restart = isinstance(error, WalCorruption) and role is not ActorRole.WAL
@@ -199,7 +199,9 @@ def _log_error(error: Exception, config: Config, role: ActorRole) -> ExitCode:
 
 def _system_failed(error: OSError) -> ExitCode:
     structlog.get_logger().error(
-        "actor stopped by the operating system", error=describe_error(error), errno=error.errno
+        "actor stopped by the operating system",
+        error=describe_error(error) + last_step(error),
+        errno=error.errno,
     )
     if isinstance(error, ReadFailed):
         time.sleep(_READ_RETRY_SECONDS)

@@ -169,6 +169,7 @@ def test_a_disk_that_takes_no_more_leaves_nothing(file, tmp_path, capsys):
     said = capsys.readouterr().err
     assert f"{tmp_path}/data" in said
     assert "restart the member" not in said
+    assert "then run the command again" in said
     assert not list(tmp_path.iterdir())
 
 

@@ -17,6 +17,7 @@ from zetcd.config import Config
 from zetcd.errors import ExitCode
 from zetcd.messages.codec import DECODE_ERRORS, decoder_of, encode
 from zetcd.messages.damage import DamageFound, Part
+from zetcd.runtime.files.disk_errors import last_step
 from zetcd.runtime.files.durable import FileSystem, OSFileSystem
 from zetcd.runtime.lmdb import trust as lmdb_trust
 from zetcd.runtime.lmdb.failures import disk_failure, is_damage
@@ -30,7 +31,7 @@ def store_failed(config: Config, error: lmdb.Error) -> ExitCode:
     log = structlog.get_logger()
     failure = disk_failure(error, active_dir_of(config) / TABLES_NAME)
     if failure is not None:
-        log.error("actor stopped", error=failure.text, detail=str(failure))
+        log.error("actor stopped", error=failure.text, detail=f"{failure}{last_step(failure)}")
         return failure.exit_code
     log.error("actor stopped: the store must be opened again", error=str(error))
     if is_damage(error):

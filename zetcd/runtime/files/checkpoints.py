@@ -46,7 +46,7 @@ from zetcd.runtime.files.checkpoint_tables import (
     has_content_format,
     write_store,
 )
-from zetcd.runtime.files.disk_errors import no_space_error
+from zetcd.runtime.files.disk_errors import describe_error, no_space_error
 from zetcd.runtime.files.durable import File, FileSystem, ReadableFile, ReadFailed
 from zetcd.runtime.files.write_behind import WriteWindow
 from zetcd.runtime.lmdb.checkpoint import store_factory
@@ -372,7 +372,7 @@ class CheckpointFiles:
         try:
             self.filesystem.sync_directory(self.directory)
         except OSError as error:
-            raise DiskFailed(f"{self.directory}: {error}") from error
+            raise DiskFailed(f"{self.directory}: {describe_error(error)}") from error
 
     # --- restoring and removing --------------------------------------------------------------------
 

@@ -6,13 +6,15 @@ import errno
 import os
 from typing import Final
 
+from zetcd.errors import DiskFailed
+
 _ADVICE: Final = {
     errno.ENOSPC: "free up disk space",
     errno.EDQUOT: "increase the disk quota or free up disk space",
     errno.EFBIG: "increase the file size limit (ulimit -f, LimitFSIZE=)",
     errno.EROFS: "check the kernel log for the cause, remount the file system read-write",
 }
-#: The last step of all advice. Offline commands share the code of a member, and substitute their own step.
+#: The last step of the advice for a running member.
 THEN_RESTART: Final = ", then restart the member"
 
 
@@ -24,7 +26,17 @@ def is_out_of_space(error: OSError) -> bool:
 def describe_error(error: OSError) -> str:
     """Return the error message, followed by a suggested fix if one is known."""
     advice = _ADVICE.get(error.errno or 0)
-    return f"{error}; {advice}{THEN_RESTART}" if advice else str(error)
+    return f"{error}; {advice}" if advice else str(error)
+
+
+def last_step(error: BaseException, step: str = THEN_RESTART) -> str:
+    """Return ``step`` if `describe_error` has advice for the error or its cause, and "" otherwise.
+
+    Members and offline commands share the code that fails, so only the one that reports the error knows this step.
+    """
+    # Compiled code records only the context of ``raise ... from``.
+    cause = error.__cause__ or error.__context__ if isinstance(error, DiskFailed) else error
+    return step if isinstance(cause, OSError) and cause.errno in _ADVICE else ""
 
 
 def no_space_error(path: str, wanted_bytes: int, free_bytes: int) -> OSError:

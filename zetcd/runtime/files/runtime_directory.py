@@ -33,6 +33,7 @@ import structlog
 
 from zetcd.errors import DataDirMismatch, DiskFailed
 from zetcd.runtime.files.background import in_background
+from zetcd.runtime.files.disk_errors import describe_error
 from zetcd.runtime.files.durable import OSFileSystem
 from zetcd.runtime.files.given_directories import prepare_directory
 
@@ -244,7 +245,9 @@ class DataDirectory:
                     else self._next_reservation.result()
                 )
             except OSError as error:
-                raise DiskFailed(f"{self.path / _INCARNATION_NAME}: {error}") from error
+                raise DiskFailed(
+                    f"{self.path / _INCARNATION_NAME}: {describe_error(error)}"
+                ) from error
             self._incarnation = last
             self._reserved = last + INCARNATIONS_RESERVED
         self._incarnation += 1

@@ -18,7 +18,7 @@ from zetcd.core.mvcc.backend import Table
 from zetcd.core.repair.scrub import scrub_all
 from zetcd.errors import DiskFailed
 from zetcd.messages.kv import PutRequest
-from zetcd.runtime.files.disk_errors import describe_error
+from zetcd.runtime.files.disk_errors import describe_error, last_step
 from zetcd.runtime.lmdb.backend import LmdbBackend
 from zetcd.runtime.lmdb.failures import disk_failure, is_damage
 from zetcd.runtime.lmdb.saved_file import load_file
@@ -69,7 +69,8 @@ def test_the_file_and_the_mend_are_named(tmp_path: Path, number: int) -> None:
     assert failure is not None
     assert os.strerror(number) in failure.detail
     assert str(tmp_path / "data.mdb") in failure.detail
-    assert "then restart the member" in failure.detail
+    assert "restart" not in failure.detail
+    assert last_step(failure) == ", then restart the member"
 
 
 def test_an_error_without_advice_is_shown_as_it_is() -> None:
