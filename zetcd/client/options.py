@@ -9,7 +9,7 @@ from typing import Final, cast
 
 from zetcd.client.arguments import as_seconds, wrong_type
 from zetcd.client.curve import CurveOptions
-from zetcd.client.web import WEB_SCHEMES, TlsOptions, parse_web_address
+from zetcd.client.web import WEB_SCHEMES, TlsOptions, parse_web_address, socket_path_of
 from zetcd.errors import InvalidArgument
 
 #: The default address on which `zetcd` listens for native protocol clients.
@@ -33,8 +33,8 @@ _HOST_AND_PORT: Final = re.compile(
 class ClientOptions:
     """Client settings. All durations are in seconds."""
 
-    #: The endpoints to try, in order. Use ``tcp://host:port`` for the native protocol, and ``http://`` or ``https://``
-    #: URLs for the etcd API.
+    #: The endpoints to try, in order. Use ``tcp://host:port`` for the native protocol, and ``http://``, ``https://``,
+    #: ``unix://`` or ``unixs://`` URLs for the etcd API.
     endpoints: tuple[str, ...] = (DEFAULT_ENDPOINT,)
     #: The default timeout for a call, including retries and failover.
     timeout: float = 5.0
@@ -91,7 +91,7 @@ class ClientOptions:
 
 def is_web(endpoint: str) -> bool:
     """Return whether an endpoint uses the etcd API."""
-    return endpoint.partition("://")[0].lower() in WEB_SCHEMES
+    return endpoint.partition("://")[0].lower() in WEB_SCHEMES or bool(socket_path_of(endpoint))
 
 
 def parse_endpoint(text: str) -> str:
@@ -105,7 +105,7 @@ def parse_endpoint(text: str) -> str:
     """
     text = text.strip()
     if is_web(text):
-        return str(parse_web_address(text))
+        return text if socket_path_of(text) else str(parse_web_address(text))
     scheme, separator, rest = text.rpartition("://")
     if separator and scheme == "ipc" and rest:
         return text

@@ -11,6 +11,8 @@ from zetcd.errors import InvalidArgument
 #: etcd's default client port.
 DEFAULT_WEB_PORT: Final = 2379
 WEB_SCHEMES: Final = ("http", "https")
+#: The schemes of the etcd API on a Unix socket, without and with TLS.
+SOCKET_SCHEMES: Final = ("unix", "unixs")
 
 
 class WebAddress(NamedTuple):
@@ -64,3 +66,9 @@ def parse_web_address(text: str) -> WebAddress:
     if parts.scheme not in WEB_SCHEMES or not host or port == 0 or not is_bare:
         raise InvalidArgument(field="endpoint", value=text, limit=limit)
     return WebAddress(parts.scheme, host, DEFAULT_WEB_PORT if port is None else port)
+
+
+def socket_path_of(endpoint: str) -> str:
+    """Return the path in a ``unix://`` or ``unixs://`` endpoint, or "" for any other endpoint."""
+    scheme, _, path = endpoint.partition("://")
+    return path if scheme in SOCKET_SCHEMES else ""

@@ -19,9 +19,10 @@ def zeromq(kind: int) -> Iterator[int]:
 
 
 @contextmanager
-def stream(serve: Callable[[socket.socket], None]) -> Iterator[int]:
-    """Handle each connection with the given function until the test finishes."""
-    with socket.create_server((HOST, 0)) as server:
+def stream(serve: Callable[[socket.socket], None], path: str = "") -> Iterator[int]:
+    """Handle each connection with the given function until the test finishes. ``path`` selects a Unix socket."""
+    family = socket.AF_UNIX if path else socket.AF_INET
+    with socket.create_server(path or (HOST, 0), family=family) as server:
 
         def accept() -> None:
             with suppress(OSError):
@@ -32,7 +33,7 @@ def stream(serve: Callable[[socket.socket], None]) -> Iterator[int]:
 
         thread = threading.Thread(target=accept, daemon=True)
         thread.start()
-        yield int(server.getsockname()[1])
+        yield 0 if path else int(server.getsockname()[1])
         server.shutdown(socket.SHUT_RDWR)
         thread.join()
 

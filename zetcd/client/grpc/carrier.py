@@ -46,7 +46,12 @@ class Relay:
     """A server connection managed by a relay thread. The client reads from the non-blocking `socket`."""
 
     def __init__(
-        self, address: WebAddress, tls: ssl.SSLContext | None, seconds: float, server_name: str
+        self,
+        address: WebAddress,
+        tls: ssl.SSLContext | None,
+        seconds: float,
+        server_name: str,
+        path: str = "",
     ) -> None:
         """Start connecting in the background.
 
@@ -55,11 +60,13 @@ class Relay:
             tls: the TLS context, or None for an unencrypted connection.
             seconds: the timeout, applied separately to connecting and to the TLS handshake.
             server_name: the name to verify in the server's certificate. Defaults to the host name if empty.
+            path: the Unix socket to connect to instead of the host and port, if any.
         """
         self.socket, self._other = socket.socketpair()
         self.socket.setblocking(False)  # noqa: FBT003
         self._owner = OwnerProcess()
         self._address = address
+        self._path = path
         self._tls = tls
         self._seconds = seconds
         self._server_name = server_name or address.host
@@ -143,7 +150,11 @@ class Relay:
     def _explain(self, reason: str) -> None:
         """Diagnose a failure by checking whether a different kind of service is listening on the address."""
         address = self._address
-        told = "" if self._is_aborted else advice(address.scheme, address.host, address.port)
+        told = (
+            ""
+            if self._is_aborted or self._path
+            else advice(address.scheme, address.host, address.port)
+        )
         if told:
             self._fail(told)
         else:
@@ -159,10 +170,19 @@ class Relay:
         else:
             self._explain(f"the TLS connection failed: {reason}")
 
+    def _dial(self) -> socket.socket:
+        if not self._path:
+            return socket.create_connection((self._address.host, self._address.port), self._seconds)
+        with socket.socket(socket.AF_UNIX) as local:
+            local.settimeout(self._seconds)
+            local.connect(self._path)
+            return local.dup()
+
     def _connect(self) -> socket.socket:
-        plain = socket.create_connection((self._address.host, self._address.port), self._seconds)
+        plain = self._dial()
         self._owner.halt_if_inherited()
-        plain.setsockopt(socket.IPPROTO_TCP, socket.TCP_NODELAY, 1)
+        if not self._path:
+            plain.setsockopt(socket.IPPROTO_TCP, socket.TCP_NODELAY, 1)
         self._server = plain
         if self._is_aborted:
             plain.close()

@@ -16,7 +16,7 @@ from zetcd.client.grpc.translation import GrpcAdapter
 from zetcd.client.key_files import KeyFiles
 from zetcd.client.options import ClientOptions
 from zetcd.client.transport import not_connected
-from zetcd.client.web import TlsOptions, parse_web_address
+from zetcd.client.web import TlsOptions, parse_web_address, socket_path_of
 from zetcd.common.client_tls import client_context
 from zetcd.errors import InvalidArgument
 from zetcd.messages.client import FrameType, pack_frame
@@ -37,7 +37,7 @@ class GrpcTransport:
             InvalidArgument: a certificate or key file is unreadable or invalid.
         """
         self.options = options
-        has_tls = any(each.startswith("https:") for each in options.endpoints)
+        has_tls = any(each.startswith(("https:", "unixs:")) for each in options.endpoints)
         self._tls = (tls or self._load_tls(options.tls)) if has_tls else None
         self.number = 0
         self._endpoint = ""
@@ -69,9 +69,15 @@ class GrpcTransport:
         """Start connecting to ``endpoint``, replacing any previous connection."""
         self.disconnect()
         options = self.options
-        address = parse_web_address(endpoint)
+        name = options.tls.server_name
+        url = endpoint
+        if path := socket_path_of(endpoint):
+            # As in etcd's client, the certificate must name the socket's file, up to any colon.
+            name = name or path.rpartition("/")[2].partition(":")[0]
+            url = "https://localhost" if endpoint.startswith("unixs:") else "http://localhost"
+        address = parse_web_address(url)
         tls = self._tls if address.scheme == "https" else None
-        self._relay = Relay(address, tls, options.connect_timeout, options.tls.server_name)
+        self._relay = Relay(address, tls, options.connect_timeout, name, path)
         self._wakeup = socket.socketpair()
         self._is_woken = False
         # Members recognize zetcd's clients by the start of the user agent.

@@ -121,6 +121,19 @@ def context_of(authority: Authority, *, wants_certificate: bool) -> ssl.SSLConte
     return context
 
 
+@pytest.mark.parametrize("scheme", ["unix", "unixs"])
+def test_a_unix_socket(scheme, authority, tmp_path, monkeypatch):
+    monkeypatch.chdir(tmp_path)
+    context = context_of(authority, wants_certificate=False) if scheme == "unixs" else None
+    options = ClientOptions(tls=TlsOptions(ca_file=str(authority.file)))
+    path = f"{HOST}:1"
+    with (
+        stream(EtcdLike(context).serve, path),
+        Client(f"{scheme}://{path}", options=options) as client,
+    ):
+        assert client.put(b"k", b"v").header.revision == 3
+
+
 def test_tls_with_certificates_on_both_sides(authority: Authority) -> None:
     own = authority.issue("client")
     complete = TlsOptions(
