@@ -86,6 +86,8 @@ MOVED = {
 #: For each module that has been split, the modules that now contain its definitions.
 SPLIT = {
     "zetcd.actors.parts": ("zetcd.compat.untyped_handlers",),
+    "zetcd.commands.zetcdctl.cli": ("zetcd.compat.flag_rewriters",),
+    "zetcd.commands.zetcdutl.main": ("zetcd.compat.flag_rewriters",),
     "zetcd.core.membership.versions": ("zetcd.compat.old_peers",),
     "zetcd.core.mvcc.range": ("zetcd.compat.list_counts",),
     "zetcd.gateway.etcd.endpoints": ("zetcd.gateway.etcd.console_files",),

@@ -87,7 +87,6 @@ RENAMED = {
     "zetcd.commands.zetcdctl.status": "EndpointAnswer=EndpointResponse concluded=combine_verdicts",
     "zetcd.commands.zetcdctl.watch": "Watching=ActiveWatch",
     "zetcd.commands.zetcdutl.files": "opened=open_snapshot",
-    "zetcd.commands.zetcdutl.main": "as_click_wants=normalize_arguments",
     "zetcd.commands.zetcdutl.new_member": "how_to_start=start_instructions",
     "zetcd.common.keys.agreement": "Agreement=KeySelection agree=select_keys",
     "zetcd.common.keys.authority": "Pair=CertificatePair",

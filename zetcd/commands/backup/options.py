@@ -15,6 +15,7 @@ from typing import TYPE_CHECKING, Final, NamedTuple
 
 import click
 
+from zetcd.commands.flag_commands import FlagCommand
 from zetcd.common.extras import install_command
 from zetcd.common.units import seconds_in
 from zetcd.errors import (
@@ -285,7 +286,7 @@ _CONNECTION: Final = (
 
 
 def _connection_options() -> list[click.Parameter]:
-    """Return zetcdctl's connection flags, including support for their environment variables."""
+    """Return zetcdctl's connection flags."""
     from zetcd.commands.zetcdctl.cli import global_options  # noqa: PLC0415
 
     names = {f"--{each}" for each in _CONNECTION}
@@ -298,6 +299,7 @@ def running_cluster() -> Iterator[Client]:
     from zetcd.commands.zetcdctl.cli import Cli  # noqa: PLC0415
 
     cli = click.get_current_context().find_root().obj or Cli()
+    cli.read_variables()
     try:
         yield cli.client
     finally:
@@ -320,7 +322,7 @@ class SecondsRange(click.FloatRange):
         return float(super().convert(seconds, param, ctx))
 
 
-class ConnectedCommand(click.Command):
+class ConnectedCommand(FlagCommand):
     """A command that accepts zetcdctl's connection flags. The flags are created lazily."""
 
     def get_params(self, ctx: click.Context) -> list[click.Parameter]:

@@ -29,7 +29,9 @@ from zetcd.commands.backup.options import (
     target_of,
     with_archive_options,
 )
+from zetcd.commands.flag_commands import FlagCommand
 from zetcd.commands.json_option import json_option
+from zetcd.commands.output import prepare_streams
 from zetcd.commands.zetcdutl.new_member import (
     bump_of,
     member_of,
@@ -120,6 +122,7 @@ def get_command(
     **points: int | str | None,
 ) -> None:
     """Show the value of KEY at a given revision or time. If KEY is omitted, show all keys."""
+    prepare_streams()
     with _keys_at(source, points, selected_keys(wanted, is_prefix=prefix), scratch) as found:
         if is_txn:
             _print_txn(found)
@@ -301,7 +304,7 @@ def export_command(
     click.echo(f"Snapshot saved at {file}, {size_text(size)}")
 
 
-@click.command("restore")
+@click.command("restore", cls=FlagCommand)
 @click.option(
     "--from",
     "url",

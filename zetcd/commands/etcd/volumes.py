@@ -107,6 +107,8 @@ def _has_data(directory: Path) -> bool:
 
 def _with_data(choices: Iterable[Path]) -> Path | None:
     found = list(filter(_has_data, choices))
+    # After a restore under the name etcdutl, one choice is a link to another.
+    found[1:] = [each for each in found[1:] if not each.samefile(found[0])]
     if len(found) > 1:
         raise LauncherError(
             f"both {found[0]} and {found[1]} contain a member's data; set ETCD_DATA_DIR or --data-dir to one of them"

@@ -18,31 +18,31 @@ import click
 
 from zetcd.client import Client, ClientOptions
 from zetcd.client.curve import CurveOptions
-from zetcd.client.options import is_web, parse_endpoints
+from zetcd.client.options import is_web, parse_endpoint, parse_endpoints
 from zetcd.client.ports import diagnose_endpoints
 from zetcd.client.web import TlsOptions, parse_web_address
+from zetcd.commands import flag_parser
+from zetcd.commands.flag_commands import FlagCommand, FlagOption
+from zetcd.commands.flag_parser import BOOLEANS, CommandLine, first_word
+from zetcd.commands.output import emit as emit  # noqa: PLC0414 - the commands import it from here
 from zetcd.commands.zetcdctl.etcd_defaults import (
     ETCD_ENDPOINT,
     has_only_etcd_port,
     is_for_etcd_api,
     is_native_key,
+    plain_endpoint,
 )
-from zetcd.commands.zetcdctl.exits import CtlError, bad_arguments
+from zetcd.commands.zetcdctl.exits import CtlError, bad_arguments, warn
+from zetcd.commands.zetcdctl.global_flags import GLOBAL_FLAGS, from_variables, variable_of
 from zetcd.commands.zetcdctl.member_profile import is_named_etcdctl, member_profile
 from zetcd.commands.zetcdctl.password import prompt
-from zetcd.commands.zetcdctl.printer import Origin, Printable, renderer_of
+from zetcd.commands.zetcdctl.printer import Origin, Printable, renderer_of, unsupported
 from zetcd.commands.zetcdctl.probing import probed_scheme
 from zetcd.commands.zetcdctl.standard_input import read_input
 from zetcd.common.go_text import parse_duration, parse_int, quote, text_bytes
 from zetcd.common.units import seconds_in
 from zetcd.errors import NotConnected
 
-_PREFIX: Final = "ETCDCTL_"
-#: The strings that Go accepts as booleans.
-_BOOLEANS: Final = {
-    **dict.fromkeys(("1", "t", "T", "true", "TRUE", "True"), True),
-    **dict.fromkeys(("0", "f", "F", "false", "FALSE", "False"), False),
-}
 #: The context key that stores the arguments after ``--``, for commands that run another program.
 _TRAILING_ARGS: Final = "zetcd.rest"
 
@@ -76,11 +76,16 @@ def raw_bytes(value: str | bytes) -> bytes:
 
 
 def number(value: str | int) -> int:
-    """Parse the value of a numeric flag such as ``--rev``."""
+    """Parse the value of a numeric flag such as ``--rev``. As in Go, a prefix selects the base."""
     try:
-        return value if isinstance(value, int) else parse_int(value)
+        return value if isinstance(value, int) else parse_int(value, 0)
     except ValueError as error:
         raise ValueError(f"{error}: write a 64-bit integer") from None
+
+
+def integer(value: str | int) -> int:
+    """Parse the value of a global numeric flag. Help shows this function's name as the type."""
+    return number(value)
 
 
 def lease_id(value: str | int) -> int:
@@ -127,63 +132,11 @@ class Flags:
     discovery_srv_name: str = ""
 
 
-#: The name, type and help text of each global flag.
-_GLOBALS: Final[tuple[tuple[str, object, str], ...]] = (
-    (
-        "endpoints",
-        str,
-        (
-            "comma-separated list of endpoints; use tcp://host:2382 for the native protocol, and http:// or "
-            "https:// for the etcd API"
-        ),
-    ),
-    ("write-out", str, "output format (fields, json, simple, table)"),
-    ("hex", bool, "print byte strings as hex encoded strings"),
-    ("debug", bool, "print the effective global flags to stderr"),
-    (
-        "dial-timeout",
-        duration,
-        "timeout for connecting to each endpoint; with 0s, the endpoints share the command timeout",
-    ),
-    ("command-timeout", duration, "timeout for short-running commands"),
-    ("keepalive-time", duration, "ignored, because the server controls keepalive pings"),
-    ("keepalive-timeout", duration, "ignored, because the server controls keepalive pings"),
-    ("max-request-bytes", int, "ignored, because the server sets the request size limit"),
-    ("max-recv-bytes", int, "ignored, because the client does not limit the response size"),
-    (
-        "insecure-transport",
-        bool,
-        "disable transport security for endpoints that do not specify a scheme",
-    ),
-    ("insecure-discovery", bool, "accepted for compatibility, but ignored"),
-    ("insecure-skip-tls-verify", bool, "skip server certificate verification (for testing only)"),
-    (
-        "cert",
-        str,
-        (
-            "path to the client's certificate (for https:// endpoints) or public key (optional, for tcp:// endpoints)"
-        ),
-    ),
-    (
-        "key",
-        str,
-        "path to the client's TLS private key (for https:// endpoints) or secret key (for tcp:// endpoints)",
-    ),
-    (
-        "cacert",
-        str,
-        "CA bundle for verifying https:// endpoints, or file containing the members' public keys for tcp:// endpoints",
-    ),
-    ("user", str, "name[:password] for authentication (prompts for the password if it is omitted)"),
-    (
-        "password",
-        str,
-        "password for authentication (if set, --user must contain only the user name)",
-    ),
-    ("auth-jwt-token", str, "authentication token to use instead of --user and --password"),
-    ("discovery-srv", str, "not implemented"),
-    ("discovery-srv-name", str, "not implemented"),
-)
+_TYPES: Final[dict[str, Callable[[str], object]]] = {
+    flag_parser.DURATION: duration,
+    flag_parser.INTEGER: integer,
+    flag_parser.SWITCH: BOOLEANS.__getitem__,
+}
 _SHORT: Final = {"write-out": "-w", "discovery-srv": "-d"}
 #: The default timeout for operations whose duration depends on the store size. Overridden by --command-timeout.
 _LONG_SECONDS: Final = 600.0
@@ -191,6 +144,10 @@ _LONG_SECONDS: Final = 600.0
 _WITHOUT_DEADLINE: Final = frozenset(
     ("check", "elect", "lock", "make-mirror", "role", "txn", "user", "watch")
 ) | {"lease keep-alive", "lease list", "lease timetolive"}
+#: The commands that would find out only after their work that they cannot print a table.
+_WITHOUT_TABLE: Final = frozenset(
+    ("alarm", "del", "elect", "lease", "move-leader", "put", "role", "txn", "user", "watch")
+) | {"limit set", "limit remove", *(f"member {x}" for x in ("add", "promote", "remove", "update"))}
 _NOT_IMPLEMENTED: Final = ("discovery_srv", "discovery_srv_name")
 _TLS: Final = ("cert", "key", "cacert", "insecure_skip_tls_verify")
 
@@ -202,8 +159,6 @@ class Cli:
     flags: Flags = field(default_factory=Flags)
     #: The fields of `flags` that were set explicitly, on the command line or in the environment.
     given: set[str] = field(default_factory=set)
-    #: Whether ``endpoint --cluster`` was given. The flag may precede the subcommand.
-    is_for_cluster: bool = False
     #: The default connection flags when running as root on a member's host. In all other cases, this is empty.
     profile: dict[str, str] = field(default_factory=member_profile)
     _clients: list[Client] = field(default_factory=list)
@@ -218,12 +173,15 @@ class Cli:
         """Reject unsupported flags instead of silently ignoring them.
 
         Raises:
-            CtlError: a flag is not implemented, or the output format is unknown.
+            CtlError: a flag is not implemented, or the command does not support the output format.
         """
+        self.read_variables()
         for name in _NOT_IMPLEMENTED:
             if getattr(self.flags, name):
                 raise CtlError(f"--{name.replace('_', '-')}: not implemented yet")
         renderer_of(self.flags.write_out)
+        if self.flags.write_out == "table" and _is_running(_WITHOUT_TABLE):
+            raise unsupported("table")
         if self.flags.debug:
             for name in Flags.__slots__:
                 value = getattr(self.flags, name)
@@ -231,16 +189,38 @@ class Cli:
                     value = value.partition(":")[0]
                 elif name in ("password", "auth_jwt_token") and value:
                     value = "(hidden)"
-                sys.stderr.write(f"{_PREFIX}{name.upper()}={value}\n")
+                sys.stderr.write(f"{variable_of(name)}={value}\n")
         self._replace_zero_timeouts()
+
+    def read_variables(self) -> None:
+        """Give each flag that is not on the command line the value of its variable."""
+        texts = from_variables(os.environ, {each.replace("_", "-") for each in self.given})
+        for flag in (each for each in GLOBAL_FLAGS if each.name in texts):
+            try:
+                value = _TYPES.get(flag.kind, str)(texts[flag.name])
+            except (KeyError, ValueError):
+                # etcdctl goes on without a warning.
+                value, result = (
+                    (None, "is ignored") if flag.takes_value else (False, "counts as false")
+                )
+                warn(
+                    f"{variable_of(flag.name)}={quote(texts[flag.name])} is invalid, and {result}."
+                )
+            # In etcdctl, the variable of this timeout has no effect on most commands, so scripts can set it to zero.
+            if (flag.name, value) != ("command-timeout", 0):
+                self.set_flag(flag.name.replace("-", "_"), value)
+
+    def set_flag(self, name: str, value: object) -> None:
+        """Set a field of `flags` explicitly, unless ``value`` is None."""
+        if value is not None:
+            setattr(self.flags, name, value)
+            self.given.add(name)
 
     def _replace_zero_timeouts(self) -> None:
         """Follow etcdctl, where zero is no limit for connecting, but a deadline that has passed for a command."""
         flags, defaults = self.flags, Flags()
         if flags.command_timeout <= 0:
-            context = click.get_current_context()
-            words = context.command_path.removeprefix(context.find_root().command_path).split()
-            if _WITHOUT_DEADLINE.isdisjoint((words[0], " ".join(words))):
+            if not _is_running(_WITHOUT_DEADLINE):
                 raise CtlError(
                     f"context deadline exceeded: --command-timeout is {flags.command_timeout:g}s, "
                     "but this command needs a positive one"
@@ -269,29 +249,41 @@ class Cli:
     @property
     def endpoints(self) -> tuple[str, ...]:
         """The endpoints as full URLs. A missing scheme is chosen from the flags, or else by probing."""
+        return parse_endpoints([url for _, url in self._typed_and_full_endpoints()])
+
+    @property
+    def endpoint_names(self) -> tuple[str, ...]:
+        """The endpoints as the output names them. etcdctl prints each one as it was typed."""
+        urls = self.endpoints
+        return tuple(x for x, _ in self._typed_and_full_endpoints()) if is_named_etcdctl() else urls
+
+    def _typed_and_full_endpoints(self) -> list[tuple[str, str]]:
         flags = self._connection_flags()
-        given = tuple(each.strip() for each in flags.endpoints.split(",") if each.strip())
+        typed = flags.endpoints.split(",")
         is_default = flags is self.flags and "endpoints" not in self.given
         is_etcdctl = is_named_etcdctl() or (is_default and has_only_etcd_port())
         is_etcdctl = is_etcdctl and not any(map(is_native_key, (flags.cacert, flags.key)))
         if is_etcdctl and is_default:
-            given = (ETCD_ENDPOINT,)
+            typed = [ETCD_ENDPOINT]
+        given = [plain_endpoint(each) for each in typed]
         if any(getattr(flags, name) for name in _TLS) or not flags.insecure_transport:
             is_native = is_native_key(flags.cacert) and self._probed_scheme() == "tcp"
             scheme = "tcp" if is_native else "https"
-        elif is_etcdctl and is_for_etcd_api(given):
+            given = [each.replace("unix://", "unixs://", 1) for each in given]
+        elif is_etcdctl and is_for_etcd_api(tuple(filter(None, given))):
             scheme = "http"
         else:
-            scheme = self._probed_scheme()
+            scheme = self._probed_scheme() or "tcp"
             has_secret = self.sends_password or flags.user or flags.password or flags.auth_jwt_token
             # An answer from the network must never be the reason that a secret is sent unencrypted.
-            if not scheme or (scheme == "http" and has_secret):
-                return parse_endpoints(flags.endpoints)
-        return parse_endpoints(each if "://" in each else f"{scheme}://{each}" for each in given)
+            scheme = "tcp" if scheme == "http" and has_secret else scheme
+        urls = (each if "://" in each or not each else f"{scheme}://{each}" for each in given)
+        return list(zip(typed, urls, strict=True))
 
     def _probed_scheme(self) -> str:
         if self._scheme is None:
-            self._scheme = probed_scheme(self.flags.endpoints, self.flags.dial_timeout)
+            endpoints = ",".join(map(plain_endpoint, self.flags.endpoints.split(",")))
+            self._scheme = probed_scheme(endpoints, self.flags.dial_timeout)
         return self._scheme
 
     def forget_failed_probe(self) -> None:
@@ -372,8 +364,9 @@ class Cli:
         return []
 
     def client_of(self, endpoint: str) -> Client:
-        """Return a separate client for a single endpoint. The caller must close it."""
-        return self.connect(self.options((endpoint,)))
+        """Return a separate client for a URL or one of `endpoint_names`. The caller must close it."""
+        url = dict(self._typed_and_full_endpoints()).get(endpoint, endpoint)
+        return self.connect(self.options((parse_endpoint(url),)))
 
     @staticmethod
     def connect(options: ClientOptions) -> Client:
@@ -407,11 +400,11 @@ class Cli:
             client.close()
 
 
-def emit(output: bytes) -> None:
-    """Write to stdout and flush, so that each response appears immediately even when output is piped."""
-    sys.stdout.flush()
-    sys.stdout.buffer.write(output)
-    sys.stdout.buffer.flush()
+def _is_running(commands: frozenset[str]) -> bool:
+    """Return whether the current command or its group is one of ``commands``."""
+    context = click.get_current_context()
+    words = context.command_path.removeprefix(context.find_root().command_path).split()
+    return not commands.isdisjoint((words[0], " ".join(words)))
 
 
 def read_stdin() -> bytes:
@@ -429,63 +422,48 @@ def open_cli() -> Iterator[Cli]:
 
 
 def global_options(*, with_environment: bool) -> list[click.Option]:
-    """Return the global flags as click options whose callbacks store their values in the `Cli` instance."""
-    options = []
-    for name, kind, text in _GLOBALS:
-        variable = _PREFIX + name.upper().replace("-", "_")
-        names = [f"--{name}", *((_SHORT[name],) if name in _SHORT else ())]
-        settings: dict[str, Any] = {"is_flag": True} if kind is bool else {"type": kind}
+    """Return the global flags as click options whose callbacks store their values in the `Cli` instance.
+
+    Help shows them only if ``with_environment`` is true. `Cli.read_variables` reads their variables.
+    """
+    shared: dict[str, Any] = {
+        "default": None,
+        "expose_value": False,
+        "hidden": not with_environment,
+        "is_eager": True,
+        "callback": _record_flag,
+    }
+    options: list[click.Option] = []
+    for flag, text in GLOBAL_FLAGS.items():
+        names = [f"--{flag.name}", *((_SHORT[flag.name],) if flag.name in _SHORT else ())]
+        own = {"type": _TYPES.get(flag.kind, str)} if flag.takes_value else {"is_flag": True}
         options.append(
-            click.Option(
-                names,
-                default=None,
-                envvar=variable if with_environment else None,
-                expose_value=False,
-                hidden=not with_environment,
-                is_eager=True,
-                callback=_record_flag,
-                help=text,
-                **settings,
-            )
+            FlagOption(names, kind=flag.kind, empty=flag.empty, help=text, **own, **shared)
         )
-    as_json = click.Option(
-        ["--json"],
-        is_flag=True,
-        expose_value=False,
-        hidden=not with_environment,
-        callback=_record_json,
-        help="same as --write-out=json",
-    )
-    return [*options, as_json]
-
-
-def _record_json(context: click.Context, _option: click.Parameter, is_given: object) -> None:
-    if is_given:
-        _record_flag(context, click.Option(["--write-out"]), "json")
+    return [
+        *options,
+        click.Option(["--json"], is_flag=True, help="same as --write-out=json", **shared),
+    ]
 
 
 def _record_flag(context: click.Context, option: click.Parameter, value: object) -> None:
-    if option.name == "command_timeout" and value == 0:
-        # In etcdctl, this variable has no effect on most commands, so scripts can set it to zero.
-        source = context.get_parameter_source("command_timeout")
-        value = None if source is click.core.ParameterSource.ENVIRONMENT else value
+    name = str(option.name)
+    if name == "json":
+        name, value = "write_out", "json" if value else None
     if value is not None:
         root = context.find_root()
         root.obj = root.obj or Cli()
-        setattr(cast(Cli, root.obj).flags, str(option.name), value)
-        cast(Cli, root.obj).given.add(str(option.name))
+        cast(Cli, root.obj).set_flag(name, value)
 
 
-class CtlCommand(click.Command):
-    """A command that accepts the global flags and keeps any arguments after ``--`` separate."""
+class CtlCommand(FlagCommand):
+    """A command that accepts the global flags, and can keep the arguments after ``--`` separate."""
 
     def __init__(self, *arguments: Any, keeps_rest: bool = False, **settings: Any) -> None:  # noqa: ANN401 - click's own signature
         """Add the global flags."""
         super().__init__(*arguments, **settings)
         self.keeps_rest = keeps_rest
-        options = global_options(with_environment=False)
-        # In `lock NAME PROGRAM --json`, the flag is meant for the program, so it must not be consumed.
-        self.params.extend(each for each in options if (self.name, each.name) != ("lock", "json"))
+        self.params.extend(global_options(with_environment=False))
 
     def format_epilog(self, ctx: click.Context, formatter: click.HelpFormatter) -> None:
         """Append a note that explains how to list the global flags."""
@@ -493,47 +471,18 @@ class CtlCommand(click.Command):
             "\nUse 'zetcdctl options' for a list of global flags, which apply to all commands.\n"
         )
 
-    def parse_args(self, ctx: click.Context, args: list[str]) -> list[str]:
+    def read_line(self, ctx: click.Context, args: list[str]) -> CommandLine:
         """Parse ``args``. If the command runs another program, set aside the arguments after ``--``."""
-        args = with_flag_values(self, ctx, args)
-        rest: list[str] = []
-        if self.keeps_rest and "--" in args:
-            position = args.index("--")
-            args, rest = args[:position], args[position + 1 :]
-        ctx.meta[_TRAILING_ARGS] = rest
-        return super().parse_args(ctx, args)
-
-
-def with_flag_values(command: click.Command, context: click.Context, args: list[str]) -> list[str]:
-    """Rewrite ``--flag=true`` and ``--flag=false``, because click does not accept this Go syntax.
-
-    ``--flag=true`` becomes ``--flag``. ``--flag=false`` becomes ``--no-flag`` if the flag is enabled by default, and is
-    dropped otherwise. Global flags are set to false directly.
-    """
-    flags = {
-        name: each
-        for each in command.params
-        if isinstance(each, click.Option) and each.is_flag
-        for name in each.opts
-    }
-    shown: list[str] = []
-    for position, argument in enumerate(args):
-        if argument == "--":
-            return shown + args[position:]
-        name, separator, text = argument.partition("=")
-        flag = flags.get(name)
-        if flag is None or not separator:
-            shown.append(argument)
-        elif text not in _BOOLEANS:
-            reason = f"strconv.ParseBool: parsing {quote(text)}: invalid syntax"
-            raise CtlError(f'invalid argument {quote(text)} for "{name}" flag: {reason}')
-        elif _BOOLEANS[text]:
-            shown.append(name)
-        elif flag.callback is _record_flag:
-            _record_flag(context, flag, _BOOLEANS[text])
-        else:
-            shown += flag.secondary_opts
-    return shown
+        line = super().read_line(ctx, args)
+        if self.name == "lock" and "json" in line.values:
+            # In `lock NAME PROGRAM --json`, the flag is meant for the program, so it must not be consumed.
+            late = super().read_line(ctx, args[first_word(args, self.flag_table(ctx)) :])
+            if "json" in late.values:
+                raise click.NoSuchOption("--json")
+        if self.keeps_rest:
+            dash = len(line.arguments) - line.trailing
+            line.arguments, ctx.meta[_TRAILING_ARGS] = line.arguments[:dash], line.arguments[dash:]
+        return line
 
 
 def trailing_args() -> list[str]:
@@ -548,4 +497,4 @@ def command(name: str, **settings: Any) -> Callable[[Callable[..., int | None]],
 
 def environment(name: str) -> str:
     """Return the value of an etcdctl environment variable, or "" if it is not set."""
-    return os.environ.get(_PREFIX + name, "")
+    return os.environ.get(variable_of(name), "")

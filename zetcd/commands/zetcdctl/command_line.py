@@ -10,6 +10,7 @@ from typing import Final
 
 import click
 
+from zetcd.commands.flag_parser import EmptyValue
 from zetcd.commands.zetcdctl.cli import Cli, global_options
 from zetcd.commands.zetcdctl.exits import CtlError, Exit
 from zetcd.commands.zetcdctl.groups import CtlGroup
@@ -100,7 +101,8 @@ def run(arguments: list[str]) -> int:
         sys.stdout.write(f"{error.format_message()}\n")
         return Exit.SUCCESS
     except click.ClickException as error:
-        return _end(_format_usage_error(error), Exit.ERROR)
+        code = Exit.BAD_ARGUMENTS if isinstance(error.__cause__, EmptyValue) else Exit.ERROR
+        return _end(_format_usage_error(error), code)
     except (KeyboardInterrupt, click.Abort):
         return Exit.INTERRUPTED
     except BrokenPipeError:
@@ -125,8 +127,6 @@ def _format_usage_error(error: click.ClickException) -> str:
             if is_long
             else f"unknown shorthand flag: {name[1:]!r} in {name}"
         )
-    if isinstance(error, click.BadOptionUsage):
-        return f"flag needs an argument: {error.option_name}"
     if isinstance(error, click.BadParameter) and isinstance(error.param, click.Option):
         flag = max(error.param.opts, key=len)
         return f'invalid argument for "{flag}" flag: {error.message}'

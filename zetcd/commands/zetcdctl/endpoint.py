@@ -32,17 +32,18 @@ T = TypeVar("T")
 #: The key that etcdctl reads to check an endpoint's health. The key does not have to exist.
 _HEALTH_KEY: Final = b"health"
 _POLL_SECONDS: Final = 0.1
+_CLUSTER: Final = click.option(
+    "--cluster", is_flag=True, help="use all endpoints from the cluster member list"
+)
 
 
 @click.group("endpoint", cls=CtlGroup, short_help="Endpoint related commands")
-@click.option("--cluster", is_flag=True, help="use all endpoints from the cluster member list")
-@click.pass_obj
-def endpoint(cli: Cli, *, cluster: bool) -> None:
+@_CLUSTER
+def endpoint(**_: bool) -> None:
     """Query each endpoint individually.
 
     Use --cluster to query all members of the cluster.
     """
-    cli.is_for_cluster = cluster
 
 
 def endpoints_of(cli: Cli, *, is_cluster: bool) -> tuple[str, ...]:
@@ -52,7 +53,7 @@ def endpoints_of(cli: Cli, *, is_cluster: bool) -> tuple[str, ...]:
         CtlError: two members advertise the same address, so requests for both would reach the same member.
     """
     if not is_cluster:
-        return cli.endpoints
+        return cli.endpoint_names
     owners: dict[str, list[str]] = {}
     for member in cli.client.member_list().members:
         for url in member.client_urls if cli.is_web else member.native_urls:
@@ -73,7 +74,7 @@ def endpoints_of(cli: Cli, *, is_cluster: bool) -> tuple[str, ...]:
 
 
 @command("health", short_help="Checks the health of endpoints")
-@click.option("--cluster", is_flag=True, help="use all endpoints from the cluster member list")
+@_CLUSTER
 @click.pass_obj
 def health(cli: Cli, *, cluster: bool) -> None:
     """Check the health of each endpoint.
@@ -81,7 +82,7 @@ def health(cli: Cli, *, cluster: bool) -> None:
     This command performs a linearizable read on each endpoint and checks for active alarms.
     """
     cli.check()
-    urls = endpoints_of(cli, is_cluster=cluster or cli.is_for_cluster)
+    urls = endpoints_of(cli, is_cluster=cluster)
     cli.options()  # Prompt for the password, if needed, before starting any threads.
     with ThreadPoolExecutor(len(urls)) as threads:
         healths = tuple(threads.map(lambda url: _health(cli, url), urls))
@@ -127,7 +128,7 @@ def _show_health(cli: Cli, each: Health) -> None:
 
 
 @command("status", short_help="Prints out the status of endpoints")
-@click.option("--cluster", is_flag=True, help="use all endpoints from the cluster member list")
+@_CLUSTER
 @click.pass_obj
 def status(cli: Cli, *, cluster: bool) -> None:
     """Show the status of each endpoint.
@@ -135,7 +136,7 @@ def status(cli: Cli, *, cluster: bool) -> None:
     The output includes the version, database size, leadership status and log indexes.
     """
     cli.check()
-    urls = endpoints_of(cli, is_cluster=cluster or cli.is_for_cluster)
+    urls = endpoints_of(cli, is_cluster=cluster)
 
     def ask(url: str, client: Client) -> EndpointStatus:
         response = _status_with_data(client, cli.flags.command_timeout)
@@ -157,7 +158,7 @@ def _status_with_data(client: Client, seconds: float) -> StatusResponse:
 
 
 @command("hashkv", short_help="Prints the KV history hash for each endpoint")
-@click.option("--cluster", is_flag=True, help="use all endpoints from the cluster member list")
+@_CLUSTER
 @click.option(
     "--rev", type=number, default=0, help="maximum revision to hash (use 0 for all revisions)"
 )
@@ -165,7 +166,7 @@ def _status_with_data(client: Client, seconds: float) -> StatusResponse:
 def hashkv(cli: Cli, *, cluster: bool, rev: int) -> None:
     """Show the hash of the key-value history."""
     cli.check()
-    urls = endpoints_of(cli, is_cluster=cluster or cli.is_for_cluster)
+    urls = endpoints_of(cli, is_cluster=cluster)
 
     def ask(url: str, client: Client) -> Hash:
         response = client.hash_kv(rev)

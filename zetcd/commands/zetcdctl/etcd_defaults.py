@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import re
 from functools import cache
 from pathlib import Path
 from typing import Final
@@ -13,6 +14,20 @@ from zetcd.commands.etcd_image import is_in_etcd_image
 ETCD_ENDPOINT: Final = "127.0.0.1:2379"
 #: The ending of etcd's client port and of its customary variations, such as 22379.
 _ETCD_PORT: Final = "2379"
+
+
+def plain_endpoint(typed: str) -> str:
+    """Rewrite the forms of an endpoint that only etcdctl accepts: no host, needless brackets, a path, or ``unix:``.
+
+    >>> [plain_endpoint(x) for x in (":2379", "http://[10.0.0.1]:1/v3", "unix:a.sock", "[::1]:1")]
+    ['127.0.0.1:2379', 'http://10.0.0.1:1', 'unix://a.sock', '[::1]:1']
+    """
+    text = typed.strip()
+    if socket := re.fullmatch(r"(unixs?):(?://)?(?!\d+$)(.*)", text):
+        return f"{socket[1]}://{socket[2]}"
+    text = re.sub(r"(?i)^(https?://[^/?#]+).*", r"\1", text)
+    text = re.sub(r"^(\w+://)?\[([^:\]]+)\]", r"\1\2", text)
+    return re.sub(r"^(\w+://)?(?=:\d+$)", r"\g<1>127.0.0.1", text)
 
 
 @cache

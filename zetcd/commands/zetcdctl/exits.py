@@ -3,7 +3,6 @@
 from __future__ import annotations
 
 import os
-import sys
 from enum import IntEnum
 
 
@@ -32,10 +31,9 @@ class CtlError(Exception):
 def warn(message: str) -> None:
     """Print a warning. It is not buffered, so a closed pipe affects neither the command nor its exit code."""
     try:
-        if sys.stderr is not None:
-            os.write(2, os.fsencode(f"Warning: {message}\n"))
+        os.write(2, os.fsencode(f"Warning: {message}\n"))
     except OSError:
-        pass
+        return
 
 
 def bad_arguments(message: str) -> CtlError:

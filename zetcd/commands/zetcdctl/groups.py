@@ -7,7 +7,8 @@ from typing import Any, Final
 
 import click
 
-from zetcd.commands.zetcdctl.cli import global_options, with_flag_values
+from zetcd.commands.flag_commands import FlagGroup
+from zetcd.commands.zetcdctl.cli import global_options
 from zetcd.commands.zetcdctl.exits import CtlError
 
 #: The maximum edit distance for an unknown command name to be considered a typo.
@@ -21,7 +22,7 @@ _NEWER_COMMANDS: Final = (
 )
 
 
-class CtlGroup(click.Group):
+class CtlGroup(FlagGroup):
     """A group of subcommands that also accepts the global flags."""
 
     def __init__(self, *arguments: Any, **settings: Any) -> None:  # noqa: ANN401 - click's own signature
@@ -30,17 +31,12 @@ class CtlGroup(click.Group):
         if not any(each.name == "endpoints" for each in self.params):
             self.params.extend(global_options(with_environment=False))
 
-    def parse_args(self, ctx: click.Context, args: list[str]) -> list[str]:
-        """Parse the arguments that precede the subcommand."""
-        return super().parse_args(ctx, with_flag_values(self, ctx, args))
-
     def format_options(self, ctx: click.Context, formatter: click.HelpFormatter) -> None:
         """List commands before options, because that is what users look for first."""
         self.format_commands(ctx, formatter)
         click.Command.format_options(self, ctx, formatter)
 
     def full_name(self, ctx: click.Context, typed: str) -> str | None:
-        """Expand a command name or unambiguous prefix to the full name. Return None if there is no unique match."""
         names = self.list_commands(ctx)
         if typed in names:
             return typed

@@ -220,6 +220,9 @@ def key_range(
 @click.option("--max-create-rev", type=number, default=0, help="maximum create revision")
 @click.option("--min-mod-rev", type=number, default=0, help="minimum modification revision")
 @click.option("--max-mod-rev", type=number, default=0, help="maximum modification revision")
+@click.option(
+    "--stream", is_flag=True, expose_value=False, help="accepted for compatibility, but ignored"
+)
 @click.pass_obj
 def get(cli: Cli, **flags: Unpack[GetFlags]) -> None:
     """Get a key or a range of keys.
@@ -315,7 +318,7 @@ def compaction(cli: Cli, arguments: tuple[str, ...], *, physical: bool) -> None:
         ).header.revision
     timeout = cli.timeout_of_long_call() if physical else None
     response: CompactionResponse = cli.client.compact(revision, physical=physical, timeout=timeout)
-    if cli.is_simple:
+    if cli.flags.write_out in ("simple", "table"):
         emit(b"compacted revision %d\n" % revision)
     else:
         cli.show(response)

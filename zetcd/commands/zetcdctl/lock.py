@@ -13,9 +13,10 @@ import click
 
 from zetcd.client import Election, LeaseSession, Lock, Watch
 from zetcd.client.lock import observe
-from zetcd.commands.zetcdctl.cli import Cli, command, seconds, trailing_args
+from zetcd.commands.zetcdctl.cli import Cli, command, seconds
 from zetcd.commands.zetcdctl.exits import CtlError, bad_arguments, warn
 from zetcd.commands.zetcdctl.job import Job
+from zetcd.commands.zetcdctl.printer import unsupported
 from zetcd.common.go_text import quote, text_bytes
 from zetcd.errors import ZetcdError
 from zetcd.messages.kv import EventType, RangeResponse, ResponseHeader
@@ -57,7 +58,7 @@ def _hold_until_lost(session: LeaseSession) -> NoReturn:
 # --- lock -------------------------------------------------------------------------------------------
 
 
-@command("lock", keeps_rest=True, short_help="Acquires a named lock")
+@command("lock", short_help="Acquires a named lock")
 @click.argument(
     "arguments", nargs=-1, metavar="NAME [PROGRAM ARGUMENTS ...]", type=click.UNPROCESSED
 )
@@ -75,8 +76,9 @@ def lock(cli: Cli, arguments: tuple[str, ...], *, ttl: int) -> int:
     cli.check()
     if not arguments:
         raise bad_arguments("lock takes a lock name argument and an optional command to execute")
-    program = [*arguments[1:], *trailing_args()]
-    job = Job(program) if program else None
+    job = Job(arguments[1:]) if len(arguments) > 1 else None
+    if job is None and cli.flags.write_out == "table":
+        raise unsupported("table")
     # The job's handlers outlast the session, so that a late signal cannot replace the job's exit code.
     with ExitStack() as handlers, LeaseSession(cli.client, ttl) as session:
         held = Lock(session, text_bytes(arguments[0]))

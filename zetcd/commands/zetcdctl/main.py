@@ -10,6 +10,7 @@ import os
 import sys
 from importlib import import_module
 
+from zetcd.commands.output import prepare_streams
 from zetcd.commands.zetcdctl.quick_get import quick_get
 
 # Avoid importing `typing`, which would add milliseconds to the fast path for reads.
@@ -32,6 +33,7 @@ def main() -> None:
     arguments = sys.argv[1:]
     # Objects created during import live until the process exits, so garbage collection would be a waste of time here.
     gc.disable()
+    prepare_streams()
     code = quick_get(arguments, os.environ)
     if code is None:
         from zetcd.commands.zetcdctl.secrecy import hide_secrets  # noqa: PLC0415 - see the module

@@ -11,7 +11,7 @@ import click
 from zetcd.commands.zetcdctl.cli import Cli, command
 from zetcd.commands.zetcdctl.exits import CtlError, bad_arguments
 from zetcd.commands.zetcdctl.groups import CtlGroup
-from zetcd.commands.zetcdctl.printer import LeaderMoved, MemberAdded, MemberChange
+from zetcd.commands.zetcdctl.printer import LeaderMoved, MemberAdded, MemberChange, unsupported
 from zetcd.commands.zetcdctl.replace import replace_member
 from zetcd.common.go_text import parse_uint, quote
 from zetcd.errors import NotSupportedForLearner, ZetcdError
@@ -208,6 +208,8 @@ def move_leader(cli: Cli, arguments: tuple[str, ...]) -> None:
     cli.check()
     if len(arguments) != 1:
         raise bad_arguments("move-leader command needs 1 argument")
+    if cli.flags.write_out == "fields":
+        raise unsupported("fields")
     target_id = _id_of(cli, arguments[0], "bad member ID")
     failure: ZetcdError | None = None
     for endpoint in cli.endpoints:

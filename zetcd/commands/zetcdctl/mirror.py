@@ -169,6 +169,10 @@ def make_mirror(cli: Cli, destination: tuple[str, ...], **flags: Unpack[MirrorFl
         raise bad_arguments("make-mirror takes one destination argument")
     if flags["max_txn_ops"] < 1:
         raise bad_arguments("--max-txn-ops must be at least 1")
+    if flags["dest_prefix"] and flags["no_dest_prefix"]:
+        raise bad_arguments(
+            "`--dest-prefix` and `--no-dest-prefix` cannot be set at the same time, choose one"
+        )
     prefix = flags["prefix"]
     kept = b"" if flags["no_dest_prefix"] else prefix
     target = Cli(_flags_of_target(cli.flags, destination[0], flags), {"endpoints"}, profile={})

@@ -10,6 +10,8 @@ import os
 import re
 from collections.abc import Mapping, Sequence
 
+from zetcd.commands.flag_parser import DURATION, SWITCH, Flag, first_word, parse
+from zetcd.commands.zetcdctl.global_flags import GLOBAL_FLAGS, from_variables
 from zetcd.commands.zetcdctl.member_profile import is_named_etcdctl, member_profile
 
 TYPE_CHECKING = False
@@ -18,9 +20,10 @@ if TYPE_CHECKING:
 
 _TLS: Final = ("cacert", "cert", "key")
 _TIMEOUTS: Final = ("dial-timeout", "command-timeout")
-_VARIABLES: Final = {
-    "ETCDCTL_" + each.upper().replace("-", "_"): each for each in ("endpoints", *_TLS, *_TIMEOUTS)
+_TABLE: Final = {
+    f"--{x.name}": x for x in GLOBAL_FLAGS if x.name in ("endpoints", *_TLS, *_TIMEOUTS)
 }
+_GET_TABLE: Final = _TABLE | {"--print-value-only": Flag("values", SWITCH)}
 _ENDPOINT: Final = r"(?:(tcp|https?)://)?([a-z0-9][a-z0-9.-]*|\[::1\]):([1-9][0-9]{0,4})"
 
 
@@ -28,11 +31,19 @@ class QuickCommand:
     """A ``get KEY`` or ``endpoint health`` command. The constructor raises ValueError for any other command."""
 
     def __init__(self, arguments: Sequence[str], environment: Mapping[str, str]) -> None:
-        words, flags = _split(arguments, environment)
-        self.is_health = words == ["endpoint", "health"]
-        self.is_value_only = "--print-value-only" in words[1:]
-        name, key = (each for each in words if each != "--print-value-only")
-        if not (self.is_health or (words[0] == name == "get" and key and key[0] != "-")):
+        at = first_word(arguments, _TABLE)
+        is_get = "--" not in arguments[:at] and "get" in arguments[at : at + 1]
+        line = parse(arguments, _GET_TABLE if is_get else _TABLE)
+        name, key = line.arguments
+        self.is_health = (name, key) == ("endpoint", "health")
+        self.is_value_only = bool(line.values.pop("values", False))
+        flags = from_variables(environment, line.values) | {
+            x: str(y) for x, y in line.values.items()
+        }
+        is_simple = self.is_health or (is_get and name == "get" and key)
+        # Even a timeout that is replaced can be an error.
+        is_repeated = any(flag.kind == DURATION for flag, _ in line.replaced)
+        if not is_simple or is_repeated or any(f"--{each}" not in _TABLE for each in flags):
             raise ValueError("not a simple command")
         self.key = os.fsencode(key)
         profile = member_profile()
@@ -40,7 +51,9 @@ class QuickCommand:
             flags = _with_profile(flags, profile)
         #: The paths of the CA bundle, the certificate and the key. Each may be empty.
         self.files = [flags.get(each, "") for each in _TLS]
-        self.scheme, self.addresses = _endpoints(flags, has_tls=any(self.files))
+        #: ``names`` maps the name of each endpoint in the output to its address.
+        self.scheme, self.names = _endpoints(flags, has_tls=any(self.files))
+        self.addresses = list(self.names.values())
         if self.scheme == "tcp":
             is_plain = flags.keys() <= {"endpoints"} and not (profile or is_named_etcdctl())
             if self.is_health or not is_plain or needs_lookup(self.addresses[0][0]):
@@ -55,29 +68,6 @@ def needs_lookup(host: str) -> bool:
     return not re.fullmatch(r"localhost|\d+\.\d+\.\d+\.\d+", host)
 
 
-def _split(
-    arguments: Sequence[str], environment: Mapping[str, str]
-) -> tuple[list[str], dict[str, str]]:
-    """Return the command's own words, and the global flags from the variables and the arguments."""
-    if {x for x in environment if x.startswith("ETCDCTL_")} - {"ETCDCTL_API", *_VARIABLES}:
-        raise ValueError("unsupported variable")
-    given = [(flag, environment[name]) for name, flag in _VARIABLES.items() if name in environment]
-    words: list[str] = []
-    rest = iter(arguments)
-    for each in rest:
-        name, has_value, value = each.partition("=")
-        if name.startswith("--") and name[2:] in _VARIABLES.values():
-            given.append((name[2:], value if has_value else next(rest, "")))
-        else:
-            words.append(each)
-    # Even a value that is overridden can be an error.
-    if any(value[:1] in ("", "-") for _, value in given):
-        raise ValueError("a flag has no value")
-    if any(sum(flag == each for flag, _ in given) > 1 for each in _TIMEOUTS):
-        raise ValueError("a timeout is repeated")
-    return words, dict(given)
-
-
 def _with_profile(flags: dict[str, str], profile: dict[str, str]) -> dict[str, str]:
     """Add the profile's defaults, which apply only to TLS endpoints."""
     endpoints = flags.get("endpoints", profile["endpoints"])
@@ -89,16 +79,18 @@ def _with_profile(flags: dict[str, str], profile: dict[str, str]) -> dict[str, s
     return profile | flags
 
 
-def _endpoints(flags: dict[str, str], *, has_tls: bool) -> tuple[str, list[tuple[str, int]]]:
-    """Return the scheme that all endpoints share, and their distinct addresses."""
+def _endpoints(flags: dict[str, str], *, has_tls: bool) -> tuple[str, dict[str, tuple[str, int]]]:
+    """Return the scheme that all endpoints share, and their addresses by the names that the output uses."""
     default = "127.0.0.1:2379" if is_named_etcdctl() else "tcp://127.0.0.1:2382"
-    schemes, addresses = set(), []
+    schemes, addresses = set(), {}
     for each in flags.get("endpoints", default).split(","):
         match = re.fullmatch(_ENDPOINT, each)
-        if match is None or int(match[3]) >= 2**16:
+        if match is None or int(match[3]) >= 2**16 or (is_named_etcdctl() and each in addresses):
             raise ValueError("not a simple endpoint")
         is_etcd = is_named_etcdctl() and match[3].endswith("2379")
-        schemes.add(match[1] or ("https" if has_tls else "http" if is_etcd else "tcp"))
-        addresses.append((match[2], int(match[3])))
+        scheme = match[1] or ("https" if has_tls else "http" if is_etcd else "tcp")
+        schemes.add(scheme)
+        name = each if is_named_etcdctl() else f"{scheme}://{match[2]}:{match[3]}"
+        addresses[name] = match[2], int(match[3])
     (scheme,) = schemes
-    return scheme, list(dict.fromkeys(addresses))
+    return scheme, addresses

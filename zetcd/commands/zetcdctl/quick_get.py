@@ -12,6 +12,7 @@ import os
 import sys
 from collections.abc import Mapping, Sequence
 
+from zetcd.commands.output import emit
 from zetcd.commands.zetcdctl.exits import Exit
 from zetcd.commands.zetcdctl.quick_arguments import QuickCommand
 
@@ -35,8 +36,7 @@ def quick_get(arguments: Sequence[str], environment: Mapping[str, str]) -> int |
     except KeyboardInterrupt:
         return Exit.INTERRUPTED
     try:
-        sys.stdout.buffer.write(b"".join(each + b"\n" for each in lines))
-        sys.stdout.buffer.flush()
+        emit(b"".join(each + b"\n" for each in lines))
     except OSError as error:
         if not isinstance(error, BrokenPipeError):
             sys.stderr.write(f"Error: {error}\n")
@@ -57,6 +57,6 @@ def _lines(command: QuickCommand) -> list[bytes]:
 
         client = QuickClient(command, GRPC_SECONDS)
         if command.is_health:
-            return [client.health(*each) for each in command.addresses]
+            return [client.health(*address, name) for name, address in command.names.items()]
         pair = client.read(*command.addresses[0], command.key)
     return pair[1:] if command.is_value_only else pair

@@ -50,7 +50,7 @@ class QuickClient:
             found = _fields(self._call(connection, "KV/Range", _range_request(key)))
         return [key, _fields(found[2]).get(5, b"")] if 2 in found else []
 
-    def health(self, host: str, port: int) -> bytes:
+    def health(self, host: str, port: int, name: str) -> bytes:
         """Make the same calls as the regular health check, and return the line for a healthy endpoint."""
         started = time.monotonic()
         with self._connect(host, port) as connection:
@@ -61,8 +61,7 @@ class QuickClient:
                 raise ValueError("an alarm is active")
         size, unit = (took * 1e3, "ms") if took >= 1e-3 else (took * 1e6, "µs")
         text = f"{size:.3f}".rstrip("0").rstrip(".") + unit
-        url = f"{self._scheme}://{host}:{port}"
-        return f"{url} is healthy: successfully committed proposal: took = {text}".encode()
+        return f"{name} is healthy: successfully committed proposal: took = {text}".encode()
 
     def _seconds_left(self) -> float:
         if (left := self._deadline - time.monotonic()) <= 0:

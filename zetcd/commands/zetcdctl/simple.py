@@ -9,6 +9,7 @@ from urllib.parse import SplitResult, urlsplit
 
 from zetcd.client import FROM_KEY, prefix_end
 from zetcd.commands.zetcdctl.exits import CtlError, Exit
+from zetcd.commands.zetcdctl.member_profile import is_named_etcdctl
 from zetcd.commands.zetcdctl.printer import (
     LIMIT_COLUMNS,
     AuthChanged,
@@ -337,6 +338,8 @@ def lines(added: MemberAdded) -> Iterator[str]:
     yield f"ETCD_INITIAL_CLUSTER={quote(added.initial_cluster())}"
     yield f"ETCD_INITIAL_ADVERTISE_PEER_URLS={quote(added.peer_urls)}"
     yield 'ETCD_INITIAL_CLUSTER_STATE="existing"'
+    if is_named_etcdctl() and not added.is_replacement:
+        return  # A script for etcdctl may export everything, and has its own listen URLs.
     has_guesses = not (added.is_replacement and added.is_human_readable)
     if has_guesses:
         for name in _GUESSED_VARIABLES:

@@ -43,6 +43,8 @@ def save(cli: Cli, arguments: tuple[str, ...]) -> None:
     if len(cli.endpoints) != 1:
         raise CtlError("snapshot must be requested to one selected node, not multiple")
     path = Path(arguments[0])
+    if not path.name:
+        raise CtlError(f"{arguments[0]!r} is not a file name", Exit.INTERRUPTED)
     partial = path.with_name(f"{path.name}.part")
     try:
         descriptor = os.open(partial, os.O_WRONLY | os.O_CREAT | os.O_TRUNC, 0o600)
@@ -59,7 +61,7 @@ def save(cli: Cli, arguments: tuple[str, ...]) -> None:
         raise CtlError(f"could not write {path} ({os_error_text(error)})", Exit.IO) from None
     finally:
         partial.unlink(missing_ok=True)
-    sys.stdout.write(f"Snapshot saved at {path}\n")
+    sys.stdout.write(f"Snapshot saved at {arguments[0]}\n")
     warn_if_outside_volume(path)
     if version:
         sys.stdout.write(f"Server version {version}\n")

@@ -19,8 +19,6 @@ def read_input(*, by_line: bool) -> Iterator[bytes]:
     Raises:
         CtlError: the input exceeds `INPUT_BYTES_MAX`.
     """
-    if sys.stdin is None:
-        raise CtlError("standard input is closed")
     stream, left = sys.stdin.buffer, INPUT_BYTES_MAX
     while part := stream.readline(left + 1) if by_line else stream.read(_BLOCK_BYTES):
         left -= len(part)

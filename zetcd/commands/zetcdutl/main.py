@@ -6,7 +6,7 @@ import json
 import re
 import sys
 import time
-from collections.abc import Iterable, Iterator, Mapping, Sequence
+from collections.abc import Iterable, Sequence
 from pathlib import Path
 from typing import Final
 
@@ -14,17 +14,23 @@ import click
 
 import zetcd
 from zetcd.commands.etcd_image import is_in_etcd_image, warn_if_outside_volume
+from zetcd.commands.flag_commands import FlagCommand, FlagGroup, GoRange
+from zetcd.commands.flag_parser import Flag, first_word
+from zetcd.commands.output import prepare_streams
 from zetcd.commands.progress_bars import ProgressBars
 from zetcd.commands.zetcdctl.table import draw
 from zetcd.commands.zetcdutl.files import UnreadableFile, open_snapshot, store_in
 from zetcd.commands.zetcdutl.new_member import (
     DEFAULT_TOKEN,
     bump_of,
+    etcd_data_dir,
+    is_named_etcdutl,
+    link_old_name,
     member_of,
     member_options,
     start_instructions,
 )
-from zetcd.common.go_text import duration_text, os_error_text, size_text
+from zetcd.common.go_text import duration_text, os_error_text, parse_duration, parse_int, size_text
 from zetcd.common.keys.encryption import EXPORT_NOTE, keys_of_environment
 from zetcd.core.etcd_snapshot import ImportOptions, hash_kv, status_of
 from zetcd.errors import ExitCode, InvalidArgument, UnappliedWrites, ZetcdError, cause_of
@@ -43,8 +49,14 @@ from zetcd.offline.new_history import dismiss
 from zetcd.offline.owner import give_to_owner_of, outermost_new
 from zetcd.offline.restore import restore, restore_standby, size_note
 from zetcd.offline.stopped import defragment, export
-from zetcd.runtime.files.disk_errors import THEN_RESTART
+from zetcd.runtime.files.disk_errors import last_step
 from zetcd.runtime.files.etcd_files import record_import
+
+
+def integer(text: str) -> int:
+    """Parse an integer in Go's syntax. Help shows this function's name as the type."""
+    return parse_int(text, 0)
+
 
 _FILE: Final = click.Path(path_type=Path, dir_okay=False)
 _DIRECTORY: Final = click.Path(path_type=Path, file_okay=False)
@@ -57,83 +69,50 @@ _FURTHER_OPTIONS: Final = (
     click.option("--initial-cluster-token", default=DEFAULT_TOKEN, show_default=True),
     click.option(
         "--initial-memory-map-size",
-        type=int,
+        type=integer,
         expose_value=False,
         help="Accepted for compatibility but ignored, because zetcd has no such limit.",
     ),
 )
-_TRUE: Final = ("1", "t", "true")
-_FALSE: Final = ("0", "f", "false")
-_HELP: Final = "help"
+_WAL_DIR: Final = click.option(
+    "--wal-dir",
+    type=_DIRECTORY,
+    help="Path to the WAL directory, if it is outside the data directory.",
+)
 
 
-def normalize_arguments(root: click.Group, arguments: list[str]) -> list[str]:
-    """Normalize ``arguments`` for click by expanding command names and moving them to the front.
+class _Group(FlagGroup):
+    """A group of zetcdutl's commands, whose flags may all precede the command's name."""
 
-    etcdutl is more lenient than click about argument order and syntax. This conversion lets zetcdutl accept the same
-    command lines as etcdutl. The function has no side effects.
+    command_class = FlagCommand
+    group_class = type
 
-    Flags may appear before the command, and command names may be shortened to any unambiguous prefix. ``help COMMAND``
-    is equivalent to ``COMMAND --help``. Boolean flags may be written as ``--flag=true`` or ``--flag=false``.
+    def flag_table(self, ctx: click.Context) -> dict[str, Flag]:
+        below = (
+            each.flag_table(ctx) for each in self.commands.values() if isinstance(each, FlagCommand)
+        )
+        return dict(pair for each in below for pair in each.items()) | super().flag_table(ctx)
 
-    Raises:
-        click.UsageError: an abbreviation is ambiguous, or a boolean flag has an invalid value.
-    """
-    takes_value = {name: not each.is_flag for each in _options(root) for name in each.opts}
-    rest = list(arguments)
-    words = list[str]()
-    flags = list[str]()
-    command: click.Command = root
-    while rest and isinstance(command, click.Group) and rest[0] != "--":
-        word = rest.pop(0)
-        if word.startswith("-"):
-            flags.append(word)
-            if takes_value.get(word) and rest:
-                flags.append(rest.pop(0))
-        elif word == _HELP and command is root:
-            flags.append("--help")
-        else:
-            name = _expand_name(command, word)
-            words.append(name)
-            command = command.commands.get(name, click.Command(name))
-    return words + list(_expand_boolean_flags(flags + rest, takes_value))
+    def full_name(self, ctx: click.Context, typed: str) -> str | None:
+        fitting = sorted(name for name in self.commands if name.startswith(typed))
+        # "r" and "re" meant "restore" before "revision-bump" existed.
+        if (
+            len(fitting) > 1
+            and fitting != ["restore", "revision-bump"]
+            and not ctx.resilient_parsing
+        ):
+            raise click.UsageError(f'ambiguous command "{typed}": could be {" or ".join(fitting)}')
+        return next(iter(fitting), None)
 
-
-def _options(command: click.Command) -> Iterator[click.Option]:
-    """Yield the options of a command and of all its subcommands."""
-    yield from (each for each in command.params if isinstance(each, click.Option))
-    if isinstance(command, click.Group):
-        for each in command.commands.values():
-            yield from _options(each)
+    def parse_args(self, ctx: click.Context, args: list[str]) -> list[str]:
+        """Treat ``help COMMAND`` as ``COMMAND --help``."""
+        at = first_word(args, self.flag_table(ctx))
+        if ctx.parent is None and args[at : at + 1] == ["help"]:
+            args = [*args[:at], "--help", *args[at + 1 :]]
+        return super().parse_args(ctx, args)
 
 
-def _expand_name(group: click.Group, word: str) -> str:
-    """Expand an abbreviated command name. An unknown name is returned unchanged so that click can report it."""
-    fitting = sorted(name for name in group.commands if name.startswith(word))
-    if word in fitting or not fitting:
-        return word
-    # "r" and "re" meant "restore" before "revision-bump" existed.
-    if len(fitting) > 1 and fitting != ["restore", "revision-bump"]:
-        raise click.UsageError(f'ambiguous command "{word}": could be {" or ".join(fitting)}')
-    return fitting[0]
-
-
-def _expand_boolean_flags(arguments: list[str], takes_value: Mapping[str, bool]) -> Iterator[str]:
-    """Yield the arguments, replacing ``--flag=true`` with ``--flag`` and dropping ``--flag=false``."""
-    for position, argument in enumerate(arguments):
-        if argument == "--":
-            yield from arguments[position:]
-            return
-        name, equals, value = argument.partition("=")
-        if not equals or takes_value.get(name, True):
-            yield argument
-        elif value.lower() in _TRUE:
-            yield name
-        elif value.lower() not in _FALSE:
-            raise click.UsageError(f'invalid value "{value}" for {name}: expected true or false')
-
-
-@click.group(context_settings={"help_option_names": ["-h", "--help"]})
+@click.group(cls=_Group, context_settings={"help_option_names": ["-h", "--help"]})
 def root() -> None:
     """Manage snapshot files and the data of stopped members."""
 
@@ -196,7 +175,7 @@ def status(file: Path, write_out: str, *, is_json: bool) -> None:
 
 @root.command("hashkv")
 @click.argument("file", type=_FILE)
-@click.option("--rev", "revision", default=0, type=click.IntRange(0, 2**63 - 1))
+@click.option("--rev", "revision", default=0, type=GoRange(0, 2**63 - 1))
 @_WRITE_OUT
 @_JSON
 def hashkv(file: Path, revision: int, write_out: str, *, is_json: bool) -> None:
@@ -238,6 +217,9 @@ def restore_command(file: Path, *, skip_hash_check: bool, standby: bool, **membe
     """
     if skip_hash_check:
         _check_etcd_log(file, default_wal_dir(file), is_refused=False)
+    is_linked = is_named_etcdutl() and member["data_dir"] is None
+    if is_linked:
+        member["data_dir"] = etcd_data_dir(str(member["name"]))
     _restore(
         file,
         member,
@@ -245,6 +227,8 @@ def restore_command(file: Path, *, skip_hash_check: bool, standby: bool, **membe
         needs_digest=not skip_hash_check,
         is_standby=standby,
     )
+    if is_linked:
+        link_old_name(str(member["name"]))
 
 
 @root.command("import")
@@ -352,6 +336,9 @@ def _restore(
     if note:
         _print_note(note)
     warn_if_outside_volume(Path(config.data_dir))
+    for each in config.initial_members() if is_named_etcdutl() else ():
+        # Scripts and tests for etcdutl wait for this phrase from its log.
+        _print_note(f"added member {each.name}")
     sys.stdout.write(
         f"Restored {file} into {config.data_dir}: member {config.member_id():x} of cluster "
         f"{config.cluster_id():x}, revision {info.description.revision}\n{start_instructions(config)}"
@@ -381,11 +368,7 @@ _MIN_INDEX: Final = click.option(
 @root.command("export")
 @click.argument("file", type=_FILE)
 @click.option("--data-dir", type=_DIRECTORY, required=True)
-@click.option(
-    "--wal-dir",
-    type=_DIRECTORY,
-    help="Path to the WAL directory, if it is outside the data directory.",
-)
+@_WAL_DIR
 @_MIN_INDEX
 def export_command(file: Path, data_dir: Path, wal_dir: Path | None, min_index: int) -> None:
     """Save a stopped member's data as a snapshot file.
@@ -404,17 +387,15 @@ def export_command(file: Path, data_dir: Path, wal_dir: Path | None, min_index: 
 
 @root.command("defrag")
 @click.option("--data-dir", type=_DIRECTORY, required=True)
-@click.option(
-    "--wal-dir",
-    type=_DIRECTORY,
-    help="Path to the WAL directory, if it is outside the data directory.",
-)
+@_WAL_DIR
 def defrag(data_dir: Path, wal_dir: Path | None) -> None:
     """Defragment a stopped member's store."""
     started = time.monotonic()
     with ProgressBars() as bars:
         before, after = defragment(MemberPaths.of_data_dir(data_dir, wal_dir), bars.record)
     took = duration_text(time.monotonic() - started)
+    if is_named_etcdutl():
+        _print_note(f"finished defragmenting directory {data_dir}")
     sys.stdout.write(
         f"Finished defragmenting {data_dir}, {size_text(before)} to {size_text(after)}. took {took}\n"
     )
@@ -422,11 +403,7 @@ def defrag(data_dir: Path, wal_dir: Path | None) -> None:
 
 @root.command("force-new-cluster")
 @click.option("--data-dir", type=_DIRECTORY, required=True)
-@click.option(
-    "--wal-dir",
-    type=_DIRECTORY,
-    help="Path to the WAL directory, if it is outside the data directory.",
-)
+@_WAL_DIR
 @click.option(
     "--bump-revision",
     type=click.IntRange(0, BUMP_REVISION_MAX),
@@ -486,11 +463,7 @@ def revision_bump(highest: int) -> None:
 @root.command("dismiss-history")
 @click.argument("history_id", metavar="ID")
 @click.option("--data-dir", type=_DIRECTORY, required=True)
-@click.option(
-    "--wal-dir",
-    type=_DIRECTORY,
-    help="Path to the WAL directory, if it is outside the data directory.",
-)
+@_WAL_DIR
 def dismiss_history(history_id: str, data_dir: Path, wal_dir: Path | None) -> None:
     """Make a stopped member ignore an older cluster history.
 
@@ -514,36 +487,34 @@ def version() -> None:
     sys.stdout.write(f"zetcdutl version: {zetcd.__version__}\n")
 
 
-def _accept_write_out(commands: Iterable[click.Command]) -> None:
-    """Make every command accept ``--write-out``, as etcdutl does. Commands with one-line output ignore it."""
+def _accept_global_flags(commands: Iterable[click.Command]) -> None:
+    """Make every command accept etcdutl's global flags. Commands with one-line output ignore ``--write-out``."""
     for command in commands:
         if isinstance(command, click.Group):
-            _accept_write_out(command.commands.values())
-        elif all(each.name != "write_out" for each in command.params):
-            command.params.append(
-                click.Option(
-                    ["-w", "--write-out"],
-                    expose_value=False,
-                    help="Accepted for compatibility but ignored.",
-                )
-            )
+            _accept_global_flags(command.commands.values())
+            continue
+        if all(each.name != "write_out" for each in command.params):
+            ignored = "Accepted for compatibility but ignored."
+            click.option("-w", "--write-out", expose_value=False, help=ignored)(command)
+        # etcdutl waits this long for a file that is in use, which zetcdutl refuses at once.
+        click.option("--timeout", type=parse_duration, expose_value=False, hidden=True)(command)
 
 
-_accept_write_out(root.commands.values())
+_accept_global_flags(root.commands.values())
 
 
 def add(command: click.Command) -> None:
     """Register a command defined in another package."""
-    _accept_write_out([command])
+    _accept_global_flags([command])
     root.add_command(command)
 
 
 def run(arguments: list[str]) -> int:
     """Run zetcdutl with the given arguments and return the exit code."""
     try:
-        root.main(normalize_arguments(root, arguments), prog_name="zetcdutl", standalone_mode=False)
+        root.main(arguments, prog_name="zetcdutl", standalone_mode=False)
     except ZetcdError as error:
-        text = cause_of(error).replace(THEN_RESTART, ", then run the command again")
+        text = cause_of(error) + last_step(error, ", then run the command again")
         sys.stderr.write(f"Error: {text}\n")
         return int(error.exit_code or ExitCode.FAILED)
     except click.exceptions.NoArgsIsHelpError as error:
@@ -565,6 +536,7 @@ def run(arguments: list[str]) -> int:
 
 def main() -> None:
     """Run zetcdutl with the arguments in ``sys.argv``."""
+    prepare_streams()
     sys.exit(run(sys.argv[1:]))
 
 

@@ -2,14 +2,21 @@
 
 from __future__ import annotations
 
+import os
 import shlex
+import sys
 from collections.abc import Callable
+from contextlib import suppress
+from dataclasses import replace
+from functools import partial
 from pathlib import Path
 from typing import Final, TypeVar
 
 import click
 
 from zetcd.commands.etcd_image import is_in_etcd_image
+from zetcd.commands.flag_commands import FlagOption, GoRange
+from zetcd.commands.flag_parser import REFUSED
 from zetcd.config import Config
 from zetcd.config.loading import bootstrap_config_from_table
 from zetcd.config.rules import format_value
@@ -20,6 +27,8 @@ _DIRECTORY: Final = click.Path(path_type=Path, file_okay=False)
 _DEFAULT_PEER_URL: Final = "http://localhost:2380"
 #: etcd's default for ``initial-cluster-token``.
 DEFAULT_TOKEN: Final = "etcd-cluster"  # noqa: S105 - part of ids, and no secret
+#: Declares an option whose default is no substitute for an empty value, because it describes another cluster.
+_never_empty: Final = partial(click.option, cls=FlagOption, empty=REFUSED)
 _OPTIONS: Final = (
     click.option(
         "--data-dir",
@@ -31,17 +40,17 @@ _OPTIONS: Final = (
         type=_DIRECTORY,
         help="Path to the WAL directory. By default, the WAL is stored in the data directory.",
     ),
-    click.option("--name", default="default", show_default=True, help="Name of this member."),
-    click.option(
+    _never_empty("--name", default="default", show_default=True, help="Name of this member."),
+    _never_empty(
         "--initial-cluster",
         default="",
         help="All members of the new cluster, in the form name=url,name=url.",
     ),
-    click.option("--initial-advertise-peer-urls", default=_DEFAULT_PEER_URL, show_default=True),
+    _never_empty("--initial-advertise-peer-urls", default=_DEFAULT_PEER_URL, show_default=True),
     click.option(
         "--bump-revision",
         default=0,
-        type=click.IntRange(0, 2**62),
+        type=GoRange(0, 2**62),
         help="Increase the latest revision by this amount, so that clients never see a reused revision number.",
     ),
     click.option(
@@ -74,6 +83,36 @@ def bump_of(options: dict[str, object]) -> int:
     return bump
 
 
+def is_named_etcdutl() -> bool:
+    """Return whether the program was started under etcd's name."""
+    return Path(sys.argv[0]).name == "etcdutl"
+
+
+def _is_link_to_etcd_dir(name: str) -> bool:
+    link = Path(f"{name}.zetcd")
+    return link.is_symlink() and link.readlink() == Path(link.with_suffix(".etcd").name)
+
+
+def etcd_data_dir(name: str) -> str:
+    """Return etcdutl's default data directory.
+
+    Raises:
+        DataDirMismatch: zetcd's default exists too, so a script could take it for the restored data.
+    """
+    if os.path.lexists(f"{name}.zetcd") and not _is_link_to_etcd_dir(name):
+        raise DataDirMismatch(
+            f"{name}.zetcd already exists, and could be mistaken for the restored {name}.etcd; move it elsewhere, "
+            "or pass --data-dir"
+        )
+    return f"{name}.etcd"
+
+
+def link_old_name(name: str) -> None:
+    """Link ``NAME.zetcd`` to ``NAME.etcd`` for scripts that expect that name, if the file system has links."""
+    with suppress(OSError):
+        Path(f"{name}.zetcd").symlink_to(Path(f"{name}.etcd").name)
+
+
 def member_of(options: dict[str, object]) -> Config:
     """Build the member's configuration from the command-line options."""
     name = str(options["name"])
@@ -86,16 +125,19 @@ def member_of(options: dict[str, object]) -> Config:
                 f"{other} already contains data, so the zetcd etcd command would use that directory instead of "
                 f"{data_dir}; move the existing directory elsewhere, or pass --data-dir {data_dir} explicitly"
             )
-    return bootstrap_config_from_table(
+        if _is_link_to_etcd_dir(name):
+            Path(data_dir).unlink()
+    config = bootstrap_config_from_table(
         {
             "name": name,
             "data-dir": str(data_dir),
             "wal-dir": str(options["wal_dir"] or ""),
             "initial-advertise-peer-urls": str(options["initial_advertise_peer_urls"]),
             "initial-cluster": str(options["initial_cluster"]),
-            "initial-cluster-token": str(options["initial_cluster_token"]),
         }
     )
+    # A configuration refuses an empty token, but etcdutl derives the ids from it as from any other.
+    return replace(config, initial_cluster_token=str(options["initial_cluster_token"]))
 
 
 def start_instructions(config: Config, *, with_token: bool = False) -> str:

@@ -5,12 +5,13 @@ from __future__ import annotations
 import click
 
 from zetcd.commands.backup.restoring import restore_command
+from zetcd.commands.flag_commands import FlagCommand
 from zetcd.commands.zetcdutl import main as utl
 from zetcd.runtime.processes.core_files import forbid_core_files
 from zetcd.runtime.processes.stop_signals import exit_on_sigterm
 
 utl.add(
-    click.Command(
+    FlagCommand(
         "restore",
         params=[
             click.Argument(["url"]),

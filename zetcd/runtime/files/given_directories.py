@@ -57,7 +57,8 @@ def _check_kind(path: Path, key: str) -> None:
     if path.is_symlink() and not path.exists():
         raise DataDirMismatch(
             f"{key} {path} is a symlink to {path.readlink()}, which does not exist; mount the target disk, or "
-            f"run: mkdir -p {shlex.quote(str(path.resolve()))}"
+            f"replace the link with the member's data. To start without data, run: "
+            f"mkdir -p {shlex.quote(str(path.resolve()))}"
         )
     raise DataDirMismatch(f"{key} {path} is not a directory; specify a different path")
 

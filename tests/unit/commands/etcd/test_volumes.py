@@ -71,6 +71,12 @@ def test_a_new_member_uses_the_volume(volume, flags, expected, is_bitnami):
     assert placed(volume, flags=flags, is_bitnami=is_bitnami) == expected
 
 
+def test_the_link_that_etcdutl_makes_is_no_second_member():
+    write("default.etcd/member/stamp")
+    Path("default.zetcd").symlink_to("default.etcd")
+    assert placed(is_bitnami=False) == "default.etcd"
+
+
 @pytest.mark.parametrize("volume", ["bitnami", "bitnami/etcd", "bitnami/etcd/data"])
 def test_the_directory_of_bitnami_needs_a_password_or_the_waiver(volume):
     assert placed(volume) == "bitnami/etcd/data"

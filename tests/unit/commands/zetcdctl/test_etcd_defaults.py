@@ -8,6 +8,7 @@ import pytest
 
 from tests.unit.client.scripted_server import ScriptedServer
 from zetcd.commands.zetcdctl.cli import Cli, Flags
+from zetcd.errors import InvalidArgument
 
 
 @pytest.fixture(autouse=True)
@@ -29,11 +30,24 @@ def endpoints(profile=None, **flags):
         ({"cacert": "ca.crt"}, "https://127.0.0.1:2379"),
         ({"endpoints": "localhost:2379,[::1]:22379"}, "http://localhost:2379,http://[::1]:22379"),
         ({"endpoints": "tcp://localhost:2379"}, "tcp://localhost:2379"),
+        ({"endpoints": ":2379,[10.0.0.1]:2379"}, "http://127.0.0.1:2379,http://10.0.0.1:2379"),
+        ({"endpoints": "http://:1/v3,unix:a,unix:///b"}, "http://127.0.0.1:1,unix://a,unix:///b"),
+        ({"endpoints": "unix://a", "cacert": "ca.crt"}, "unixs://a"),
         ({"cacert": "members.pub"}, "tcp://127.0.0.1:2382"),
     ],
 )
 def test_defaults_of_etcdctl(flags, expected):
     assert endpoints(**flags) == expected
+
+
+def test_endpoints_are_named_as_they_were_typed(monkeypatch):
+    cli = Cli(Flags(endpoints=":2379,,http://db"), {"endpoints"}, profile={})
+    assert cli.endpoint_names == (":2379", "", "http://db")
+    with pytest.raises(InvalidArgument):
+        cli.client_of("")
+    monkeypatch.setattr(sys, "argv", ["zetcdctl"])
+    cli.flags.endpoints = "db:2382,"
+    assert cli.endpoint_names == ("tcp://db:2382",)
 
 
 def test_other_ports_are_probed():

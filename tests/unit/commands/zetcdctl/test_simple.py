@@ -95,6 +95,13 @@ def test_a_program_reads_nothing_but_variables() -> None:
     assert all(each[:5] in ("", "ETCD_") or each.startswith("# ") for each in lines[2:])
 
 
+def test_etcdctl_prints_only_the_variables_of_etcd(monkeypatch) -> None:
+    monkeypatch.setattr("sys.argv", ["etcdctl"])
+    names = [each.partition("=")[0] for each in added_lines(added("http://a:1", "http://b:1"))[2:]]
+    initial = ("CLUSTER", "ADVERTISE_PEER_URLS", "CLUSTER_STATE")
+    assert names == ["ETCD_NAME", *(f"ETCD_INITIAL_{each}" for each in initial)]
+
+
 def test_a_replacement_shows_people_only_what_the_cluster_knows() -> None:
     what = added("tcp://localhost:1380", "tcp://localhost:2380")._replace(is_replacement=True)
     text = "\n".join(added_lines(what))

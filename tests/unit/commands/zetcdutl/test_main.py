@@ -9,22 +9,22 @@ import subprocess
 import sys
 from pathlib import Path
 
-import click
 import pytest
 
 from tests.unit.core.etcd_snapshot.stores import History, exported, sample
 from tests.wording import mentions
 from zetcd.commands.zetcdutl import program
-from zetcd.commands.zetcdutl.main import normalize_arguments, root, run
+from zetcd.commands.zetcdutl.main import run
 from zetcd.config.loading import config_from_table
 from zetcd.core.apply.tables import has_checksums
 from zetcd.core.mvcc.backend import MULTI_VALUE_TABLES, Table
 from zetcd.core.mvcc.state import load_state, save_state
 from zetcd.core.mvcc.view import View
-from zetcd.errors import ExitCode
+from zetcd.errors import DataDirMismatch, ExitCode
 from zetcd.runtime.files.checkpoints import CheckpointFiles
 from zetcd.runtime.files.durable import OSFileSystem
 from zetcd.runtime.files.log_storage import LogOptions, open_log
+from zetcd.runtime.files.runtime_directory import DataDirectory
 from zetcd.runtime.lmdb import trust as lmdb_trust
 from zetcd.runtime.lmdb.backend import LmdbBackend
 
@@ -231,15 +231,18 @@ def stopped_member(directory: Path, history: History) -> None:
 
 @pytest.mark.slow
 def test_export_and_defrag_of_a_stopped_member(
-    tmp_path: Path, history: History, file: Path, capsys: pytest.CaptureFixture[str]
+    tmp_path: Path, history: History, file: Path, capsys: pytest.CaptureFixture[str], monkeypatch
 ) -> None:
+    monkeypatch.setattr(sys, "argv", ["etcdutl"])
     member = tmp_path / "member"
     stopped_member(member, history)
     out = tmp_path / "exported.db"
     assert run(["export", str(out), "--data-dir", str(member)]) == 0
     assert out.read_bytes() == file.read_bytes()
     assert run(["defrag", "--data-dir", str(member)]) == 0
-    assert "Finished defragmenting" in capsys.readouterr().out
+    said = capsys.readouterr()
+    assert "Finished defragmenting" in said.out
+    assert "finished defragmenting directory" in said.err
     assert lmdb_trust.is_trusted(member / "db", "another boot")
     assert run(["export", str(out), "--data-dir", str(member)]) == 0
     assert out.read_bytes() == file.read_bytes()
@@ -361,34 +364,52 @@ def test_a_file_that_cannot_be_written_is_named(
 
 
 @pytest.mark.parametrize(
-    ("typed", "meant"),
+    ("typed", "code", "said"),
     [
-        ("snapshot status f", "snapshot status f"),
-        ("--write-out=table snapshot status f", "snapshot status --write-out=table f"),
-        ("-w table snap stat f", "snapshot status -w table f"),
-        ("--data-dir d snapshot restore f", "snapshot restore --data-dir d f"),
-        ("snapshot --data-dir d restore f", "snapshot restore --data-dir d f"),
-        ("snapshot restore f --skip-hash-check=true", "snapshot restore f --skip-hash-check"),
-        ("snapshot restore f --skip-hash-check=F", "snapshot restore f"),
-        ("--skip-hash-check snapshot restore f", "snapshot restore --skip-hash-check f"),
-        ("help snapshot restore", "snapshot restore --help"),
-        ("h f", "hashkv f"),
-        ("nonsense f", "nonsense f"),
-        ("export -- --skip-hash-check=true", "export -- --skip-hash-check=true"),
-        ("--version", "--version"),
-        ("", ""),
+        ("-w=json --timeout 5s snap stat saved.db", 0, '{"hash"'),
+        ("-w json h --rev 0x0 -- saved.db --json=false", ExitCode.USAGE, "--json=false"),
+        ("--json h saved.db --json=false -w fields", 0, '"Hash" :'),
+        ("--skip-hash-check snapshot --data-dir d restore damaged.db", 0, "/d: member"),
+        ("snapshot restore damaged.db --skip-hash-check --skip-hash-check=F", 4, "expected sha256"),
+        ("snapshot restore saved.db --data-dir d --data-dir= --wal-dir=", 0, "default.zetcd\n"),
+        ("snapshot restore saved.db --initial-cluster-token=", 0, "cluster 2c833ae9c7555b5e"),
+        ("snapshot restore saved.db --initial-cluster=", ExitCode.USAGE, "--initial-cluster"),
+        ("snapshot restore saved.db --name=", ExitCode.USAGE, "--name"),
+        ("snapshot restore saved.db --skip-hash-check=maybe", ExitCode.USAGE, "maybe"),
+        ("snapshot restore saved.db --datadir d", ExitCode.USAGE, "--data-dir"),
+        ("restore url --initial-cluster=", ExitCode.USAGE, "--initial-cluster"),
+        ("defrag --data-dir=", ExitCode.USAGE, "--data-dir"),
+        ("-w json nonsense --flag", ExitCode.USAGE, "nonsense"),
+        ("d", ExitCode.USAGE, "defrag or dismiss-history"),
+        ("help snapshot restore", 0, "zetcdutl snapshot restore [OPTIONS]"),
+        ("re -h", 0, "zetcdutl restore [OPTIONS]"),
+        ("rev -h", 0, "zetcdutl revision-bump [OPTIONS]"),
     ],
 )
-def test_the_order_and_notation_of_etcdutl(typed: str, meant: str) -> None:
-    assert normalize_arguments(root, typed.split()) == meant.split()
+def test_the_order_and_notation_of_etcdutl(typed, code, said, file, monkeypatch, capsys):
+    monkeypatch.chdir(file.parent)
+    Path("damaged.db").write_bytes(file.read_bytes()[:-32] + bytes(32))
+    assert program.utl.run(typed.split()) == code
+    assert said in "".join(capsys.readouterr())
 
 
-def test_what_may_be_two_things_is_refused() -> None:
-    group = click.Group("x", {each: click.Command(each) for each in ("status", "store")})
-    with pytest.raises(click.UsageError, match=r'"s".*status or store'):
-        normalize_arguments(group, ["s"])
-    with pytest.raises(click.UsageError, match=r'"maybe" for \S+: expected true or false'):
-        normalize_arguments(root, ["snapshot", "restore", "f", "--skip-hash-check=maybe"])
+def test_etcdutl_restores_into_the_directory_of_etcd(file, monkeypatch, capsys):
+    monkeypatch.chdir(file.parent)
+    monkeypatch.setattr(sys, "argv", ["/usr/local/bin/etcdutl"])
+    restore, link = ["snapshot", "restore", str(file)], Path("default.zetcd")
+    for moved in ("first", "second"):
+        assert run(restore) == 0
+        assert "added member" in capsys.readouterr().err
+        assert link.readlink() == Path("default.etcd")
+        assert (link.readlink().rename(moved) / "wal").is_dir()
+    link.rename("data")
+    with pytest.raises(DataDirMismatch, match="symlink"):
+        DataDirectory.open(Path("data"))
+    Path("data").rename(link)
+    monkeypatch.setattr(sys, "argv", ["zetcdutl"])
+    assert (run(restore), link.is_symlink()) == (0, False)
+    monkeypatch.setattr(sys, "argv", ["etcdutl"])
+    assert run(restore) == ExitCode.DATA_DIR
 
 
 def test_a_revision_bump_is_one_that_a_recovery_accepts(capsys):
@@ -396,11 +417,6 @@ def test_a_revision_bump_is_one_that_a_recovery_accepts(capsys):
     assert 10**9 <= int(capsys.readouterr().out) <= 10**15
     for highest in ("", "x", "-1", str(10**15)):
         assert run(["revision-bump", highest]) == ExitCode.USAGE
-
-
-def test_released_abbreviations_keep_their_meaning():
-    expanded = [normalize_arguments(program.utl.root, [each]) for each in ("r", "re", "rev")]
-    assert expanded == [["restore"], ["restore"], ["revision-bump"]]
 
 
 def run_after(preparation: str, *arguments: object) -> subprocess.CompletedProcess[str]:
