@@ -131,12 +131,11 @@ def test_both_paths_print_the_same(paths, names, line):
         "--cert {stranger.certificate} --key {stranger.key}",
         "--cert {expired.certificate} --key {expired.key}",
         "--key {stranger.key}",
-        "--key=",
     ],
 )
 def test_neither_path_accepts_a_bad_certificate(paths, flags):
     quick, regular = paths
-    line = f"zetcdctl endpoint health --endpoints {{https}} {_TLS} {flags} --command-timeout 1s"
+    line = f"ETCDCTL_ENDPOINTS={{https}} z endpoint health {_TLS} {flags} --command-timeout 1s"
     assert quick(line) == _FALLBACK
     assert regular(line)[:2] == (1, b"")
 
@@ -145,6 +144,7 @@ def test_neither_path_accepts_a_bad_certificate(paths, flags):
     "line",
     [
         "zetcdctl --endpoints {http} del long",
+        f"zetcdctl --endpoints {{https}} {_TLS} --key= get long",
         "zetcdctl --endpoints {http} endpoint health --cluster",
         "zetcdctl --endpoints {http} get long --command-timeout 0s",
         "zetcdctl --endpoints {http},http://127.0.0.1:1 endpoint health",

@@ -92,7 +92,7 @@ class FlagCommand(click.Command):
             found, extra, order = distribute(["--", *line.arguments])
             given = [options[each] for each in line.values if each in options]
             # An empty argument says nothing, so a command that expects none can ignore it.
-            return found | line.values, extra if any(extra) else [], given + order
+            return found | line.values, extra if order or any(extra) else [], given + order
 
         parser.parse_args = parse_args
         return parser

@@ -78,7 +78,13 @@ DELIBERATE: dict[str, Callable[[Met], bool]] = {
     "a password prompt": lambda met: met.is_same_without(
         r"(?m)^(Type p|P)assword of .*\n", "user add"
     ),
-    "`member add` succeeds": lambda met: met.is_same_without(r"(?m)^(#.*)?\n", "member add"),
+    "`get --stream` has a sort order or a revision filter": lambda met: (
+        met.only_we_accept and "RangeStream does not support" in met.theirs.stderr
+    ),
+    "`watch -w json`": lambda met: (
+        met.format == "json"
+        and met.is_same_without(r'"CancelReason":"",?|"revision":\d+|,', "watch")
+    ),
     "the job of `lock` ends": lambda met: (
         met.line.command == "lock"
         and _only_theirs_leaves(met, "state")

@@ -57,13 +57,13 @@ def duration(value: str | float) -> float:
         return found
 
 
-def seconds(value: str | int) -> int:
+def seconds(value: str | int, base: int = 10) -> int:
     """Parse a TTL, which is either a number of seconds or a duration such as ``5m``."""
     text = str(value)
     found = seconds_in(text)
     is_whole = found is not None and round(found, 6).is_integer()
     try:
-        return parse_int(f"{found:.0f}" if is_whole else text)
+        return parse_int(f"{found:.0f}") if is_whole else parse_int(text, base)
     except ValueError as error:
         raise ValueError(
             f"{error}: write a whole number of seconds, such as 300, 90s or 5m"

@@ -45,6 +45,7 @@ def parsed(line, monkeypatch):
         ("--cacert '' get k --cacert a", {"cacert": "a"}),
         ("--limit 0x10 get k --rev=010 --stream", {"limit": 16, "rev": 8}),
         ("member --consistency s list -w=table", {"consistency": "s", "write_out": "table"}),
+        ("lock name --ttl 0x10", {"ttl": 16}),
         ("txn -iwjson", {"interactive": True, "write_out": "json"}),
         ("--json member list -w table", {"write_out": "table"}),
         ("user add u --new-user-password --hex=false", {"new_user_password": "--hex=false"}),
