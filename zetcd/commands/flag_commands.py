@@ -111,4 +111,7 @@ class FlagGroup(FlagCommand, click.Group):
         if at < len(args) and (name := self.full_name(ctx, args[at])):
             before = args[: at - 1] if args[at - 1 : at] == ["--"] else args[:at]
             return super().parse_args(ctx, ["--", name, *before, *args[at + 1 :]])
-        return super().parse_args(ctx, args[: at + 1])
+        rest = super().parse_args(ctx, args[: at + 1])
+        if at == len(args) and ctx.parent and not ctx.resilient_parsing:
+            raise click.exceptions.NoArgsIsHelpError(ctx)
+        return rest

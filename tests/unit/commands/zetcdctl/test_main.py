@@ -246,6 +246,7 @@ def test_help_version_options_and_completion_need_no_server(
     for arguments, text in (
         (["--help"], b"move-leader"),
         (["get", "--help"], b"--sort-by"),
+        (["--hex", "member"], b"promote"),
         (["version"], b"zetcdctl version: "),
         (["options"], b"--endpoints"),
         (["completion", "bash"], b"_ZETCDCTL_COMPLETE"),
