@@ -111,7 +111,8 @@ class FlagGroup(FlagCommand, click.Group):
         if at < len(args) and (name := self.full_name(ctx, args[at])):
             before = args[: at - 1] if args[at - 1 : at] == ["--"] else args[:at]
             return super().parse_args(ctx, ["--", name, *before, *args[at + 1 :]])
-        rest = super().parse_args(ctx, args[: at + 1])
-        if at == len(args) and ctx.parent and not ctx.resilient_parsing:
+        args = args[: at + 1]
+        rest = super().parse_args(ctx, args)
+        if ctx.parent and not (ctx.resilient_parsing or self.read_line(ctx, args).arguments):
             raise click.exceptions.NoArgsIsHelpError(ctx)
         return rest

@@ -6,7 +6,7 @@ import re
 from collections.abc import Callable
 from typing import NamedTuple
 
-from tests.differential.tools.lines import DAMAGED, Line
+from tests.differential.tools.lines import DAMAGED, DEAD_URL, Line
 from tests.differential.tools.stage import Outcome
 
 
@@ -68,6 +68,27 @@ DELIBERATE: dict[str, Callable[[Met], bool]] = {
         and met.only_we_accept
         and met.ours.state == met.theirs.state
     ),
+    "`-w fields` in `member list`": lambda met: (
+        met.format == "fields" and met.is_same_without('"Revision" : 0\n', "member list")
+    ),
+    "`-w fields` with `--hex`": lambda met: (
+        met.format == "fields"
+        and bool(met.line.values("hex"))
+        and met.is_same_without(r'(?m)^("(\w*ID|Lease|Leader)" : .*|"Revision" : 0)\n', "")
+    ),
+    "a file of a TLS flag is missing, but not needed": lambda met: (
+        met.only_we_accept and "missing.pem" in met.theirs.stderr
+    ),
+    "`snapshot save` gets the same endpoint twice": lambda met: (
+        met.only_we_accept
+        and "one selected node" in met.theirs.stderr
+        and DEAD_URL not in str(met.line)
+    ),
+    "`snapshot restore` has no `--initial-cluster`": lambda met: (
+        met.only_we_accept
+        and not met.line.values("initial-cluster")
+        and bool(re.search("initial.cluster", met.theirs.stderr.rpartition("Error: ")[2]))
+    ),
     "an endpoint is unhealthy": lambda met: (
         met.format in ("json", "fields", "table")
         and not met.ours.succeeded
@@ -80,6 +101,9 @@ DELIBERATE: dict[str, Callable[[Met], bool]] = {
     ),
     "`get --stream` has a sort order or a revision filter": lambda met: (
         met.only_we_accept and "RangeStream does not support" in met.theirs.stderr
+    ),
+    "`get --count-only -w json`": lambda met: (
+        met.only_we_accept and met.format == "json" and "--count-only is only" in met.theirs.stderr
     ),
     "`watch -w json`": lambda met: (
         met.format == "json"

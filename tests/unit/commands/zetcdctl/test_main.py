@@ -293,6 +293,7 @@ def test_the_store_of_the_scripted_server_is_what_put_wrote() -> None:
                 "\tcompletion\n\ttop\n\nRun 'zetcdctl --help' for usage.\n"
             ),
         ),
+        (["member", ""], 'unknown command ""'),
         (["gte", "k"], "\tget\n"),
         (["get", "--nosuch", "k"], "Error: unknown flag: --nosuch\n"),
         (["get", "-x", "k"], "Error: unknown shorthand flag: 'x' in -x\n"),
