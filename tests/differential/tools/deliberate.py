@@ -105,9 +105,9 @@ DELIBERATE: dict[str, Callable[[Met], bool]] = {
     "`get --count-only -w json`": lambda met: (
         met.only_we_accept and met.format == "json" and "--count-only is only" in met.theirs.stderr
     ),
-    "`watch -w json`": lambda met: (
-        met.format == "json"
-        and met.is_same_without(r'"CancelReason":"",?|"revision":\d+|,', "watch")
+    "`-w json` or `fields` in `watch`": lambda met: (
+        met.format in ("json", "fields")
+        and met.is_same_without(r',"CancelReason":""|"revision":\d+|"Revision" : \d+', "watch")
     ),
     "the job of `lock` ends": lambda met: (
         met.line.command == "lock"

@@ -125,7 +125,7 @@ class Line:
     command: str
     words: list[str] = field(default_factory=list)
     variables: dict[str, str] = field(default_factory=dict)
-    #: The name and value of each flag among the words. A bare switch has the value "true".
+    #: The name and value of each flag among the words, in their order. A bare switch has the value "true".
     flags: list[tuple[str, str]] = field(default_factory=list)
     #: Whether an argument was added, or a flag became one because it follows "--".
     has_surplus: bool = False
@@ -213,17 +213,19 @@ def line_of(seed: int) -> Line:
     own = _flags(
         rng, table, rng.sample(sorted(table), min(len(table), rng.choice((0, 1, 1, 2, 3))))
     )
+    meanings = {}
     for name, value, kind in own + _global_flags(rng, line):
         # Most flags follow the command, and precede any "--".
         after = parts.index(path[-1:]) + 1
         end = parts.index(["--"]) if ["--"] in parts and rng.random() < 0.9 else len(parts)
         first = 0 if rng.random() < (0.08 if name in table else 0.5) else min(after, end)
         at = rng.randint(first, end)
+        parts.insert(at, _spelled(rng, name, value, kind))
         if ["--"] in parts[:at]:
             line.has_surplus = True
         else:
-            line.flags.append((name, value))
-        parts.insert(at, _spelled(rng, name, value, kind))
+            meanings[tuple(parts[at])] = name, value
+    line.flags = [meanings[each] for each in map(tuple, parts) if each in meanings]
     line.words = [word for each in parts for word in each]
     line.words += _WATCH_PROGRAM if path == ["watch"] else ()
     return line
