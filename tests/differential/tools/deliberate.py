@@ -95,6 +95,9 @@ DELIBERATE: dict[str, Callable[[Met], bool]] = {
         and met.ours.stdout.count("false") == met.theirs.stdout.count("false")
         and met.is_same_without("(?s).*", "endpoint health")
     ),
+    "a switch precedes the command of `etcdutl`": lambda met: (
+        met.only_we_accept and met.line.tool == "etcdutl" and "unknown command" in met.theirs.stderr
+    ),
     "a TTL has a unit": lambda met: met.only_we_accept and "10m" in met.line.words,
     "a password prompt": lambda met: met.is_same_without(
         r"(?m)^(Type p|P)assword of .*\n", "user add"
