@@ -92,7 +92,8 @@ class FlagCommand(click.Command):
             found, extra, order = distribute(["--", *line.arguments])
             given = [options[each] for each in line.values if each in options]
             # An empty argument says nothing, so a command that expects none can ignore it.
-            return found | line.values, extra if order or any(extra) else [], given + order
+            is_ignored = not (order or ctx.allow_extra_args or any(extra))
+            return found | line.values, [] if is_ignored else extra, given + order
 
         parser.parse_args = parse_args
         return parser
