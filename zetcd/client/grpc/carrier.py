@@ -173,12 +173,12 @@ class Relay:
     def _dial(self) -> socket.socket:
         if not self._path:
             return socket.create_connection((self._address.host, self._address.port), self._seconds)
-        if sys.platform == "win32":
-            raise OSError("this system has no Unix sockets")
-        with socket.socket(socket.AF_UNIX) as local:
-            local.settimeout(self._seconds)
-            local.connect(self._path)
-            return local.dup()
+        if sys.platform != "win32":
+            with socket.socket(socket.AF_UNIX) as local:
+                local.settimeout(self._seconds)
+                local.connect(self._path)
+                return local.dup()
+        raise OSError("this system has no Unix sockets")
 
     def _connect(self) -> socket.socket:
         plain = self._dial()
