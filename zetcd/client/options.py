@@ -38,8 +38,7 @@ class ClientOptions:
     endpoints: tuple[str, ...] = (DEFAULT_ENDPOINT,)
     #: The default timeout for a call, including retries and failover.
     timeout: float = 5.0
-    #: How long to wait for an endpoint to respond to HELLO before trying the next one. While others are untried, an
-    #: endpoint gets at most half of the time that the waiting calls have left.
+    #: How long to wait for an endpoint to respond to HELLO before trying the next one.
     connect_timeout: float = 2.0
     #: The delay before reconnecting once every endpoint has failed. The delay doubles after each round of failures, and
     #: jitter is added.

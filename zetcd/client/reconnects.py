@@ -20,8 +20,6 @@ _MOVE_INTERVAL_SECONDS: Final = 1.0
 _STALL_SECONDS: Final = 2.5
 #: The longest time between checks of a responsive member. At each check, idle watches may ask for their progress.
 _CHECK_SECONDS_MAX: Final = 5.0
-#: A call's deadline never leaves an endpoint less time than this for its handshake, which a distant member needs.
-_PATIENCE_SECONDS_MIN: Final = 0.5
 
 
 class ReconnectPolicy:
@@ -47,16 +45,6 @@ class ReconnectPolicy:
     def skip_backoff(self) -> None:
         """Skip the next reconnect delay, because the client is closing the connection deliberately."""
         self.failures = -1
-
-    def patience(self, seconds_left: float) -> float:
-        """Return how long to wait for the endpoint's handshake, if the waiting calls expire in ``seconds_left``.
-
-        A silent endpoint must leave time for those that have not been tried yet, so it gets at most half.
-        """
-        has_untried = max(self.failures, 0) + 1 < len(self._options.endpoints)
-        if not has_untried or seconds_left <= _PATIENCE_SECONDS_MIN:
-            return self._options.connect_timeout
-        return min(self._options.connect_timeout, max(seconds_left / 2, _PATIENCE_SECONDS_MIN))
 
     def pause(self) -> float:
         """Return the number of seconds to wait before reconnecting."""

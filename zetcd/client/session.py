@@ -131,7 +131,6 @@ class ClientSession:
         self._progress_at = 0.0
         #: The number of connection attempts made so far.
         self.connections_count = 0
-        self._connecting_since = 0.0
         self._reconnects = ReconnectPolicy(options, rng)
         self._liveness = Liveness(options.ping_interval)
         self._last_id = 0
@@ -531,8 +530,6 @@ class ClientSession:
         """
         if self.state is SessionState.CONNECTING and self._login.user:
             self._login.unanswered_at = self._endpoint
-            # The endpoint is not silent, and the login would be as slow at the next one.
-            self._timer_at = self._connecting_since + self.options.connect_timeout
 
     def _on_goaway(self, header: FrameHeader, body: memoryview, now: float) -> None:
         goaway = decode_goaway(body)
@@ -592,9 +589,7 @@ class ClientSession:
         hello = ClientHello(features=(FENCE,), client=client, token=self._login.token)
         self.outbox.clear()
         self.outbox.append(pack_frame(_HELLO, 0, encode(hello)))
-        deadline = max((call.deadline for call in self._waiting), default=_NEVER)
-        self._connecting_since = now
-        self._timer_at = now + self._reconnects.patience(deadline - now)
+        self._timer_at = now + self.options.connect_timeout
 
     def lost(self, number: int, reason: str, now: float) -> None:
         """Record that the socket for connection ``number`` has disconnected."""
@@ -726,8 +721,8 @@ class ClientSession:
             self._check_liveness(now)
         elif self.state in (SessionState.CONNECTING, SessionState.LOGGING_IN):
             is_new = self.state is SessionState.CONNECTING
-            seconds = self._timer_at - self._connecting_since if is_new else self.options.timeout
-            reason = f"{self._endpoint}: no response within {round(seconds, 2):g} s"
+            seconds = self.options.connect_timeout if is_new else self.options.timeout
+            reason = f"{self._endpoint}: no response within {seconds:g} s"
             self._end_connection(NotConnected(reason), now)
         elif self.state is SessionState.PAUSED:
             self._connect(now)

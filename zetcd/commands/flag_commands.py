@@ -29,14 +29,19 @@ class FlagOption(click.Option):
         self.flag = Flag(str(self.name), kind, empty)
 
 
+def integer(text: object) -> int:
+    """Parse an integer whose prefix, such as ``0x``, selects the base. Help shows this function's name as the type."""
+    return parse_int(str(text).strip(), 0)
+
+
 class GoRange(click.IntRange):
-    """A bounded integer in Go's syntax, in which a prefix selects the base."""
+    """A bounded `integer`."""
 
     def convert(
         self, value: object, param: click.Parameter | None, ctx: click.Context | None
     ) -> int:
         try:
-            return int(super().convert(parse_int(str(value), 0), param, ctx))
+            return int(super().convert(integer(value), param, ctx))
         except ValueError as error:
             self.fail(str(error), param, ctx)
 
@@ -46,7 +51,7 @@ def _spellings(option: click.Option) -> Iterator[tuple[str, Flag]]:
     name = str(option.name)
     if isinstance(option, FlagOption):
         flag = option.flag
-    elif isinstance(option.type, click.Path):
+    elif name in ("data_dir", "wal_dir"):
         # An empty path would otherwise mean the current directory.
         flag = Flag(name, empty=flag_parser.DEFAULT)
     else:

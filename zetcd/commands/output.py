@@ -33,7 +33,11 @@ def prepare_streams() -> None:
             setattr(sys, name, open(null, mode, errors="replace", closefd=False))  # noqa: SIM115
         elif mode == "w" and old is getattr(sys, f"__{name}__"):
             raw: io.FileIO = _WholeWrites(old.fileno(), mode, closefd=False)
-            stream = raw if old.write_through else io.BufferedWriter(raw)
+            stream = (
+                raw
+                if old.write_through
+                else io.BufferedWriter(raw, os.fstat(raw.fileno()).st_blksize)
+            )
             new = io.TextIOWrapper(stream, old.encoding, old.errors)
             new.reconfigure(line_buffering=old.line_buffering, write_through=old.write_through)
             setattr(sys, name, new)

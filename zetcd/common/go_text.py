@@ -39,9 +39,9 @@ _ESCAPE: Final = re.compile(
     r"""\\(?:(?P<letter>[abfnrtv\\'"])|x(?P<hex>[0-9A-Fa-f]{2})|(?P<octal>[0-7]{3})"""
     r"""|u(?P<short>[0-9A-Fa-f]{4})|U(?P<long>[0-9A-Fa-f]{8}))"""
 )
-#: The syntax of an integer in each base. With base 0, a prefix selects the base, and a leading zero means octal.
+#: The syntax of an integer in each base. With base 0, a prefix selects the base. A leading zero alone does not.
 _NUMBER: Final = {
-    0: r"(?ai)[+-]?(0x(_?[0-9a-f])+|0b(_?[01])+|0o(_?[0-7])+|0(_?[0-7])*|[1-9](_?[0-9])*)",
+    0: r"(?ai)[+-]?(0x(_?[0-9a-f])+|0b(_?[01])+|0o(_?[0-7])+|[0-9](_?[0-9])*)",
     10: r"[+-]?[0-9]+",
     16: r"[+-]?[0-9A-Fa-f]+",
 }
@@ -140,7 +140,7 @@ def _parse_integer(function: str, text: str, base: int, *, low: int, high: int) 
     # Check the syntax first, because int() also accepts whitespace, underscores and non-ASCII digits.
     reason = "invalid syntax"
     if re.fullmatch(_NUMBER[base], text) and not (low == 0 and text[0] in "+-"):
-        base = base or (8 if re.match("[+-]?0[0-7_]", text) else 0)
+        base = base or (0 if re.search("[A-Za-z]", text) else 10)
         # Treat overlong numbers as out of range. Given thousands of digits, int() would fail with a different error
         # message.
         number = int(text, base) if len(text) <= _DIGITS_MAX else high + 1

@@ -98,6 +98,15 @@ DELIBERATE: dict[str, Callable[[Met], bool]] = {
     "a switch precedes the command of `etcdutl`": lambda met: (
         met.only_we_accept and met.line.tool == "etcdutl" and "unknown command" in met.theirs.stderr
     ),
+    "a number has a leading zero": lambda met: any(
+        word.rpartition("=")[2] == "010" for word in met.line.words
+    ),
+    "the variable of a switch is `yes` or `on`": lambda met: "yes" in met.line.variables.values(),
+    "a list of endpoints has an empty item": lambda met: (
+        met.line.command.startswith(("endpoint", "defrag"))
+        and any("" in each.split(",") for each in met.line.values("endpoints"))
+        and bool(met.ours.stdout)
+    ),
     "a TTL has a unit": lambda met: met.only_we_accept and "10m" in met.line.words,
     "a password prompt": lambda met: met.is_same_without(
         r"(?m)^(Type p|P)assword of .*\n", "user add"

@@ -18,7 +18,7 @@ SOCKET, SNAPSHOT, DAMAGED, CA = "etcd.sock", "../saved.db", "../damaged.db", "..
 
 #: A value is drawn from words that "|" separates. Those after "||" are drawn rarely, because most are errors.
 SWITCH = "true|true|true|false||0|T|0|T|yes|"
-_NUMBER = "0|1|2|3||0x2|02|+2|1_0|-1|99|1.5|"
+_NUMBER = "0|1|2|3||0x2|010|+2|1_0|-1|99|1.5|"
 _TIME = "1s|1500ms|0.02m||1|0|"
 _KEY = "a|a|a|a/|b||c|-k|get|a b|"
 _LEASE = "1f|1f|1F||2e|0x1f|0|"

@@ -2,7 +2,7 @@ from __future__ import annotations
 
 import pytest
 
-from tests.unit.client.dialogue import ENDPOINTS, Dialogue
+from tests.unit.client.dialogue import Dialogue
 from tests.unit.client.scripted_server import welcome
 from zetcd.client.session import SessionState
 from zetcd.errors import (
@@ -346,36 +346,13 @@ def test_every_endpoint_is_tried_at_once_and_then_with_growing_pauses() -> None:
     assert all(0.2 <= pause <= 0.4 for pause in pauses[-3:])
 
 
-@pytest.mark.parametrize(
-    ("connect_timeout", "timeout", "waits"),
-    [
-        (2, 100, (2, 2, 2)),
-        (2, 5, (2, 1.5)),
-        (5, 5, (2.5, 1.25)),
-        (60, 2, (1, 0.5)),
-        (2, 0.8, (0.5, 2)),
-        (2, 0.4, (2,)),
-        (3, 8, (3, 2.5, 3)),
-    ],
-)
-def test_a_silent_endpoint_leaves_time_for_the_untried_ones(
-    connect_timeout: float, timeout: float, waits: tuple[float, ...]
-) -> None:
-    dialogue = Dialogue(connect_timeout=connect_timeout)
-    dialogue.call(PUT, timeout=timeout)
-    for endpoint, seconds in zip(ENDPOINTS, waits, strict=False):
-        dialogue.wait(seconds - 0.125)
-        assert dialogue.endpoint == endpoint
-        dialogue.wait(0.125)
-        assert dialogue.endpoint != endpoint
-
-
-def test_a_slow_login_has_the_whole_connect_timeout() -> None:
-    dialogue = Dialogue(("http://a:1", "http://b:1"), connect_timeout=5, user="al", password="pw")
-    dialogue.call(PUT, timeout=5)
-    dialogue.feed(FrameType.PONG)
-    dialogue.wait(4.9)
-    assert dialogue.endpoint == "http://a:1"
+def test_an_endpoint_that_does_not_answer_hello_is_given_up() -> None:
+    dialogue = Dialogue(connect_timeout=2.0)
+    dialogue.call(GET, timeout=100.0)
+    dialogue.wait(1.9)
+    assert dialogue.endpoint == "tcp://a:1"
+    dialogue.wait(0.2)
+    assert dialogue.endpoint == "tcp://b:1"
 
 
 def test_a_call_that_found_nobody_says_so() -> None:

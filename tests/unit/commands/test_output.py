@@ -52,3 +52,7 @@ def test_a_short_write_is_an_error(started, flag, tmp_path):
 )
 def test_a_closed_descriptor_discards_the_output(started, line):
     assert started(line).wait() == 0
+
+
+def test_a_closed_input_is_not_an_empty_one(started):
+    assert started("$ctl put a <&-").wait() == Exit.ERROR

@@ -5,6 +5,7 @@ from __future__ import annotations
 import click
 
 from zetcd.commands.backup import archiving, checking, restoring
+from zetcd.commands.output import prepare_streams
 
 
 @click.group(name="backup", commands=[*archiving.COMMANDS, *checking.COMMANDS, *restoring.COMMANDS])
@@ -16,3 +17,4 @@ def backup_group() -> None:
     An archive can be stored in a directory or an object store, for example /backups/prod, file:///backups/prod,
     s3://bucket/prod, gs://… or az://….
     """
+    prepare_streams()

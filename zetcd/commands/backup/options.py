@@ -299,7 +299,7 @@ def running_cluster() -> Iterator[Client]:
     from zetcd.commands.zetcdctl.cli import Cli  # noqa: PLC0415
 
     cli = click.get_current_context().find_root().obj or Cli()
-    cli.read_variables()
+    cli.read_variables(_CONNECTION)
     try:
         yield cli.client
     finally:

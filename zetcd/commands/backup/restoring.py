@@ -31,11 +31,11 @@ from zetcd.commands.backup.options import (
 )
 from zetcd.commands.flag_commands import FlagCommand
 from zetcd.commands.json_option import json_option
-from zetcd.commands.output import prepare_streams
 from zetcd.commands.zetcdutl.new_member import (
     bump_of,
     member_of,
     member_options,
+    replacing_link,
     start_instructions,
 )
 from zetcd.errors import InvalidArgument
@@ -122,7 +122,6 @@ def get_command(
     **points: int | str | None,
 ) -> None:
     """Show the value of KEY at a given revision or time. If KEY is omitted, show all keys."""
-    prepare_streams()
     with _keys_at(source, points, selected_keys(wanted, is_prefix=prefix), scratch) as found:
         if is_txn:
             _print_txn(found)
@@ -367,7 +366,7 @@ def restore_command(
     if not member["initial_cluster_token"]:
         member["initial_cluster_token"] = f"{archive.name}-{point.token}"
     config = member_of(member)
-    with show_progress() as progress:
+    with show_progress() as progress, replacing_link(config):
         revision = restore(archive, point, config, bump, progress, above=above)
     report_point(target, point, revision)
     if target == RestoreTarget():

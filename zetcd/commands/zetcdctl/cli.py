@@ -9,8 +9,8 @@ from __future__ import annotations
 import os
 import socket
 import sys
-from collections.abc import Callable, Iterator, Sequence
-from contextlib import contextmanager
+from collections.abc import Callable, Container, Iterator, Sequence
+from contextlib import contextmanager, suppress
 from dataclasses import dataclass, field, replace
 from typing import Any, Final, cast
 
@@ -22,8 +22,8 @@ from zetcd.client.options import is_web, parse_endpoint, parse_endpoints
 from zetcd.client.ports import diagnose_endpoints
 from zetcd.client.web import TlsOptions, parse_web_address
 from zetcd.commands import flag_parser
-from zetcd.commands.flag_commands import FlagCommand, FlagOption
-from zetcd.commands.flag_parser import BOOLEANS, CommandLine, first_word
+from zetcd.commands.flag_commands import FlagCommand, FlagOption, integer
+from zetcd.commands.flag_parser import CommandLine, first_word
 from zetcd.commands.output import emit as emit  # noqa: PLC0414 - the commands import it from here
 from zetcd.commands.zetcdctl.etcd_defaults import (
     ETCD_ENDPOINT,
@@ -41,7 +41,7 @@ from zetcd.commands.zetcdctl.probing import probed_scheme
 from zetcd.commands.zetcdctl.standard_input import read_input
 from zetcd.common.go_text import parse_duration, parse_int, quote, text_bytes
 from zetcd.common.units import seconds_in
-from zetcd.errors import NotConnected
+from zetcd.errors import NotConnected, ZetcdError
 
 #: The context key that stores the arguments after ``--``, for commands that run another program.
 _TRAILING_ARGS: Final = "zetcd.rest"
@@ -57,13 +57,13 @@ def duration(value: str | float) -> float:
         return found
 
 
-def seconds(value: str | int, base: int = 10) -> int:
+def seconds(value: str | int) -> int:
     """Parse a TTL, which is either a number of seconds or a duration such as ``5m``."""
     text = str(value)
     found = seconds_in(text)
     is_whole = found is not None and round(found, 6).is_integer()
     try:
-        return parse_int(f"{found:.0f}") if is_whole else parse_int(text, base)
+        return parse_int(f"{found:.0f}" if is_whole else text, 0)
     except ValueError as error:
         raise ValueError(
             f"{error}: write a whole number of seconds, such as 300, 90s or 5m"
@@ -76,16 +76,11 @@ def raw_bytes(value: str | bytes) -> bytes:
 
 
 def number(value: str | int) -> int:
-    """Parse the value of a numeric flag such as ``--rev``. As in Go, a prefix selects the base."""
+    """Parse the value of a numeric flag such as ``--rev``. A prefix such as ``0x`` selects the base."""
     try:
         return value if isinstance(value, int) else parse_int(value, 0)
     except ValueError as error:
         raise ValueError(f"{error}: write a 64-bit integer") from None
-
-
-def integer(value: str | int) -> int:
-    """Parse the value of a global numeric flag. Help shows this function's name as the type."""
-    return number(value)
 
 
 def lease_id(value: str | int) -> int:
@@ -135,11 +130,13 @@ class Flags:
 _TYPES: Final[dict[str, Callable[[str], object]]] = {
     flag_parser.DURATION: duration,
     flag_parser.INTEGER: integer,
-    flag_parser.SWITCH: BOOLEANS.__getitem__,
+    flag_parser.SWITCH: click.BOOL,
 }
 _SHORT: Final = {"write-out": "-w", "discovery-srv": "-d"}
 #: The default timeout for operations whose duration depends on the store size. Overridden by --command-timeout.
 _LONG_SECONDS: Final = 600.0
+#: The time that a command needs to connect to a healthy endpoint and get its answer.
+_HANDSHAKE_SECONDS: Final = 1.0
 #: The commands that work in etcdctl with ``--command-timeout=0s``, because they ignore that flag.
 _WITHOUT_DEADLINE: Final = frozenset(
     ("check", "elect", "lock", "make-mirror", "role", "txn", "user", "watch")
@@ -175,7 +172,6 @@ class Cli:
         Raises:
             CtlError: a flag is not implemented, or the command does not support the output format.
         """
-        self.read_variables()
         for name in _NOT_IMPLEMENTED:
             if getattr(self.flags, name):
                 raise CtlError(f"--{name.replace('_', '-')}: not implemented yet")
@@ -192,13 +188,13 @@ class Cli:
                 sys.stderr.write(f"{variable_of(name)}={value}\n")
         self._replace_zero_timeouts()
 
-    def read_variables(self) -> None:
-        """Give each flag that is not on the command line the value of its variable."""
+    def read_variables(self, names: Container[str] = ()) -> None:
+        """Give each flag that is not on the command line the value of its variable. ``names`` limits the flags."""
         texts = from_variables(os.environ, {each.replace("_", "-") for each in self.given})
-        for flag in (each for each in GLOBAL_FLAGS if each.name in texts):
+        for flag in (x for x in GLOBAL_FLAGS if x.name in texts and (not names or x.name in names)):
             try:
                 value = _TYPES.get(flag.kind, str)(texts[flag.name])
-            except (KeyError, ValueError):
+            except (click.BadParameter, ValueError):
                 # etcdctl goes on without a warning.
                 value, result = (
                     (None, "is ignored") if flag.takes_value else (False, "counts as false")
@@ -259,7 +255,7 @@ class Cli:
 
     def _typed_and_full_endpoints(self) -> list[tuple[str, str]]:
         flags = self._connection_flags()
-        typed = flags.endpoints.split(",")
+        typed = [each for each in flags.endpoints.split(",") if each.strip()]
         is_default = flags is self.flags and "endpoints" not in self.given
         is_etcdctl = is_named_etcdctl() or (is_default and has_only_etcd_port())
         is_etcdctl = is_etcdctl and not any(map(is_native_key, (flags.cacert, flags.key)))
@@ -270,14 +266,14 @@ class Cli:
             is_native = is_native_key(flags.cacert) and self._probed_scheme() == "tcp"
             scheme = "tcp" if is_native else "https"
             given = [each.replace("unix://", "unixs://", 1) for each in given]
-        elif is_etcdctl and is_for_etcd_api(tuple(filter(None, given))):
+        elif is_etcdctl and is_for_etcd_api(tuple(given)):
             scheme = "http"
         else:
             scheme = self._probed_scheme() or "tcp"
             has_secret = self.sends_password or flags.user or flags.password or flags.auth_jwt_token
             # An answer from the network must never be the reason that a secret is sent unencrypted.
             scheme = "tcp" if scheme == "http" and has_secret else scheme
-        urls = (each if "://" in each or not each else f"{scheme}://{each}" for each in given)
+        urls = (each if "://" in each else f"{scheme}://{each}" for each in given)
         return list(zip(typed, urls, strict=True))
 
     def _probed_scheme(self) -> str:
@@ -376,7 +372,13 @@ class Cli:
             reason = diagnose_endpoints(options.endpoints, has_keys=has_keys)
             if reason:
                 raise NotConnected(reason)
-        return Client(options=options)
+        client = Client(options=options)
+        # Endpoints are tried in turn. As in etcdctl, dialing must not use up the command's own time.
+        silent_seconds = options.connect_timeout * (len(options.endpoints) // 2)
+        if silent_seconds + _HANDSHAKE_SECONDS > options.timeout and silent_seconds:
+            with suppress(ZetcdError):
+                client.status(timeout=silent_seconds)
+        return client
 
     @property
     def origin(self) -> Origin:
@@ -430,7 +432,6 @@ def global_options(*, with_environment: bool) -> list[click.Option]:
         "default": None,
         "expose_value": False,
         "hidden": not with_environment,
-        "is_eager": True,
         "callback": _record_flag,
     }
     options: list[click.Option] = []
@@ -438,7 +439,9 @@ def global_options(*, with_environment: bool) -> list[click.Option]:
         names = [f"--{flag.name}", *((_SHORT[flag.name],) if flag.name in _SHORT else ())]
         own = {"type": _TYPES.get(flag.kind, str)} if flag.takes_value else {"is_flag": True}
         options.append(
-            FlagOption(names, kind=flag.kind, empty=flag.empty, help=text, **own, **shared)
+            FlagOption(
+                names, kind=flag.kind, empty=flag.empty, help=text, is_eager=True, **own, **shared
+            )
         )
     return [
         *options,
@@ -464,6 +467,11 @@ class CtlCommand(FlagCommand):
         super().__init__(*arguments, **settings)
         self.keeps_rest = keeps_rest
         self.params.extend(global_options(with_environment=False))
+
+    def invoke(self, ctx: click.Context) -> object:
+        """Run the command, with variables in place of the global flags that were not given."""
+        ctx.ensure_object(Cli).read_variables()
+        return super().invoke(ctx)
 
     def format_epilog(self, ctx: click.Context, formatter: click.HelpFormatter) -> None:
         """Append a note that explains how to list the global flags."""

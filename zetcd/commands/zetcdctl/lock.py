@@ -7,7 +7,6 @@ import signal
 import time
 from collections.abc import Callable, Iterator, Sequence
 from contextlib import ExitStack, contextmanager, suppress
-from functools import partial, wraps
 from typing import Final, NoReturn
 
 import click
@@ -63,12 +62,7 @@ def _hold_until_lost(session: LeaseSession) -> NoReturn:
 @click.argument(
     "arguments", nargs=-1, metavar="NAME [PROGRAM ARGUMENTS ...]", type=click.UNPROCESSED
 )
-@click.option(
-    "--ttl",
-    type=wraps(seconds)(partial(seconds, base=0)),
-    default=10,
-    help="session timeout (such as 300 or 5m)",
-)
+@click.option("--ttl", type=seconds, default=10, help="session timeout (such as 300 or 5m)")
 @click.pass_obj
 def lock(cli: Cli, arguments: tuple[str, ...], *, ttl: int) -> int:
     """Hold a lock while a program runs, or until interrupted.

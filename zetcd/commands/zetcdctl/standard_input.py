@@ -19,6 +19,9 @@ def read_input(*, by_line: bool) -> Iterator[bytes]:
     Raises:
         CtlError: the input exceeds `INPUT_BYTES_MAX`.
     """
+    if sys.__stdin__ is None:
+        # Empty input would mean an empty value or password, which nobody asks for in this way.
+        raise CtlError("standard input is closed")
     stream, left = sys.stdin.buffer, INPUT_BYTES_MAX
     while part := stream.readline(left + 1) if by_line else stream.read(_BLOCK_BYTES):
         left -= len(part)

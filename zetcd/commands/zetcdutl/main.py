@@ -14,7 +14,7 @@ import click
 
 import zetcd
 from zetcd.commands.etcd_image import is_in_etcd_image, warn_if_outside_volume
-from zetcd.commands.flag_commands import FlagCommand, FlagGroup, GoRange
+from zetcd.commands.flag_commands import FlagCommand, FlagGroup, GoRange, integer
 from zetcd.commands.flag_parser import Flag, first_word
 from zetcd.commands.output import prepare_streams
 from zetcd.commands.progress_bars import ProgressBars
@@ -25,12 +25,13 @@ from zetcd.commands.zetcdutl.new_member import (
     bump_of,
     etcd_data_dir,
     is_named_etcdutl,
-    link_old_name,
+    link_other_name,
     member_of,
     member_options,
+    replacing_link,
     start_instructions,
 )
-from zetcd.common.go_text import duration_text, os_error_text, parse_duration, parse_int, size_text
+from zetcd.common.go_text import duration_text, os_error_text, parse_duration, size_text
 from zetcd.common.keys.encryption import EXPORT_NOTE, keys_of_environment
 from zetcd.core.etcd_snapshot import ImportOptions, hash_kv, status_of
 from zetcd.errors import ExitCode, InvalidArgument, UnappliedWrites, ZetcdError, cause_of
@@ -51,12 +52,6 @@ from zetcd.offline.restore import restore, restore_standby, size_note
 from zetcd.offline.stopped import defragment, export
 from zetcd.runtime.files.disk_errors import last_step
 from zetcd.runtime.files.etcd_files import record_import
-
-
-def integer(text: str) -> int:
-    """Parse an integer in Go's syntax. Help shows this function's name as the type."""
-    return parse_int(text, 0)
-
 
 _FILE: Final = click.Path(path_type=Path, dir_okay=False)
 _DIRECTORY: Final = click.Path(path_type=Path, file_okay=False)
@@ -228,7 +223,7 @@ def restore_command(file: Path, *, skip_hash_check: bool, standby: bool, **membe
         is_standby=standby,
     )
     if is_linked:
-        link_old_name(str(member["name"]))
+        link_other_name(str(member["name"]))
 
 
 @root.command("import")
@@ -319,6 +314,7 @@ def _restore(
         open_snapshot(
             file, verifies=verifies, needs_digest=needs_digest, progress=bars.record
         ) as reader,
+        replacing_link(config),
     ):
         if is_standby:
             info = restore_standby(config, reader, bars.record)

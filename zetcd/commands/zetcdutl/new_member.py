@@ -5,8 +5,8 @@ from __future__ import annotations
 import os
 import shlex
 import sys
-from collections.abc import Callable
-from contextlib import suppress
+from collections.abc import Callable, Iterator
+from contextlib import contextmanager, suppress
 from dataclasses import replace
 from functools import partial
 from pathlib import Path
@@ -88,29 +88,35 @@ def is_named_etcdutl() -> bool:
     return Path(sys.argv[0]).name == "etcdutl"
 
 
-def _is_link_to_etcd_dir(name: str) -> bool:
-    link = Path(f"{name}.zetcd")
-    return link.is_symlink() and link.readlink() == Path(link.with_suffix(".etcd").name)
+def _is_link_to_etcd_dir(path: Path) -> bool:
+    return path.is_symlink() and path.readlink() == Path(path.name.removesuffix(".zetcd") + ".etcd")
 
 
-def etcd_data_dir(name: str) -> str:
-    """Return etcdutl's default data directory.
-
-    Raises:
-        DataDirMismatch: zetcd's default exists too, so a script could take it for the restored data.
-    """
-    if os.path.lexists(f"{name}.zetcd") and not _is_link_to_etcd_dir(name):
-        raise DataDirMismatch(
-            f"{name}.zetcd already exists, and could be mistaken for the restored {name}.etcd; move it elsewhere, "
-            "or pass --data-dir"
-        )
-    return f"{name}.etcd"
+def etcd_data_dir(name: str) -> str | None:
+    """Return etcdutl's default data directory, or None if zetcd's default already exists, for example as a volume."""
+    own = Path(f"{name}.zetcd")
+    return None if os.path.lexists(own) and not _is_link_to_etcd_dir(own) else f"{name}.etcd"
 
 
-def link_old_name(name: str) -> None:
-    """Link ``NAME.zetcd`` to ``NAME.etcd`` for scripts that expect that name, if the file system has links."""
-    with suppress(OSError):
-        Path(f"{name}.zetcd").symlink_to(Path(f"{name}.etcd").name)
+def link_other_name(name: str) -> None:
+    """Make a restored directory available as both ``NAME.etcd`` and ``NAME.zetcd``, if the file system has links."""
+    for link, target in (("zetcd", "etcd"), ("etcd", "zetcd")):
+        with suppress(OSError):
+            Path(f"{name}.{link}").symlink_to(Path(f"{name}.{target}").name)
+
+
+@contextmanager
+def replacing_link(config: Config) -> Iterator[None]:
+    """Let a restore replace a dangling link from `link_other_name`. If the restore fails, the link stays."""
+    path = Path(config.data_dir)
+    target = path.readlink() if _is_link_to_etcd_dir(path) and not path.exists() else None
+    if target:
+        path.unlink()
+    try:
+        yield
+    finally:
+        if target and not os.path.lexists(path):
+            path.symlink_to(target)
 
 
 def member_of(options: dict[str, object]) -> Config:
@@ -125,8 +131,6 @@ def member_of(options: dict[str, object]) -> Config:
                 f"{other} already contains data, so the zetcd etcd command would use that directory instead of "
                 f"{data_dir}; move the existing directory elsewhere, or pass --data-dir {data_dir} explicitly"
             )
-        if _is_link_to_etcd_dir(name):
-            Path(data_dir).unlink()
     config = bootstrap_config_from_table(
         {
             "name": name,

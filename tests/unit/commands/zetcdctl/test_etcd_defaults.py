@@ -8,7 +8,6 @@ import pytest
 
 from tests.unit.client.scripted_server import ScriptedServer
 from zetcd.commands.zetcdctl.cli import Cli, Flags
-from zetcd.errors import InvalidArgument
 
 
 @pytest.fixture(autouse=True)
@@ -42,9 +41,7 @@ def test_defaults_of_etcdctl(flags, expected):
 
 def test_endpoints_are_named_as_they_were_typed(monkeypatch):
     cli = Cli(Flags(endpoints=":2379,,http://db"), {"endpoints"}, profile={})
-    assert cli.endpoint_names == (":2379", "", "http://db")
-    with pytest.raises(InvalidArgument):
-        cli.client_of("")
+    assert cli.endpoint_names == (":2379", "http://db")
     monkeypatch.setattr(sys, "argv", ["zetcdctl"])
     cli.flags.endpoints = "db:2382,"
     assert cli.endpoint_names == ("tcp://db:2382",)

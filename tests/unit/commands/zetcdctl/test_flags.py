@@ -1,5 +1,7 @@
 """Tests that zetcdctl reads flags and variables as etcdctl does."""
 
+import socket
+
 import pytest
 from click.shell_completion import ShellComplete
 
@@ -9,6 +11,12 @@ from zetcd.commands.zetcdctl.exits import Exit
 from zetcd.commands.zetcdctl.main import root, run
 from zetcd.commands.zetcdctl.quick_arguments import QuickCommand
 from zetcd.messages.client import FrameType
+from zetcd.messages.cluster import (
+    DowngradeRequest,
+    DowngradeResponse,
+    StatusRequest,
+    StatusResponse,
+)
 from zetcd.messages.kv import CompactionRequest, CompactionResponse
 
 
@@ -40,14 +48,15 @@ def parsed(line, monkeypatch):
         ("ETCDCTL_ENDPOINTS=a get k --endpoints b", {"endpoints": "b"}),
         ('ETCDCTL_ENDPOINTS="a" ETCDCTL_CACERT= get k', {"endpoints": "a", "cacert": None}),
         ("ETCDCTL_HEX=1 --hex get k --hex=false", {"hex": False}),
-        ("ETCDCTL_HEX=yes ETCDCTL_DIAL_TIMEOUT=3 get k", {"hex": False, "dial_timeout": None}),
+        ("ETCDCTL_HEX=yes ETCDCTL_DIAL_TIMEOUT=3 get k", {"hex": True, "dial_timeout": None}),
+        ("ETCDCTL_HEX=maybe get k", {"hex": False}),
         ("ETCDCTL_COMMAND_TIMEOUT=0s get k", {"command_timeout": None}),
         ("--cacert '' get k --cacert a", {"cacert": "a"}),
-        ("--limit 0x10 get k --rev=010 --stream", {"limit": 16, "rev": 8}),
+        ("--limit 0x10 get k --rev=010 --stream", {"limit": 16, "rev": 10}),
         ("member --consistency s list -w=table", {"consistency": "s", "write_out": "table"}),
         ("lock name --ttl 0x10", {"ttl": 16}),
         ("txn -iwjson", {"interactive": True, "write_out": "json"}),
-        ("--json member list -w table", {"write_out": "table"}),
+        ("--json member list -w table", {"write_out": "json"}),
         ("user add u --new-user-password --hex=false", {"new_user_password": "--hex=false"}),
         ("user add u --interactive=false --no-interactive=false", {"interactive": True}),
         ("--json lock -- name job -- -x", {"arguments": ("name", "job", "--", "-x")}),
@@ -81,6 +90,26 @@ def test_a_line_is_refused_before_any_work(line, code, named, capsys):
     with ScriptedServer(lambda *_: pytest.fail("a request was sent")) as server:
         assert run(["--endpoints", server.endpoint, *line.split()]) == code
     assert named in capsys.readouterr().err
+
+
+def test_a_command_that_checks_no_flags_still_reads_the_variables(monkeypatch):
+    def answer(server, received):
+        if isinstance(received.body, DowngradeRequest):
+            server.send(received, FrameType.RES, DowngradeResponse(server.header()))
+        elif isinstance(received.body, StatusRequest):
+            server.send(received, FrameType.RES, StatusResponse(server.header(), "", 1, 1, 1, 1, 1))
+
+    with ScriptedServer(answer) as server:
+        monkeypatch.setenv("ETCDCTL_ENDPOINTS", server.endpoint)
+        assert run(["downgrade", "cancel"]) == 0
+
+
+@pytest.mark.slow
+def test_a_silent_endpoint_does_not_use_up_the_time_of_the_command():
+    with ScriptedServer() as server, socket.create_server(("127.0.0.1", 0)) as silent:
+        endpoints = f"tcp://127.0.0.1:{silent.getsockname()[1]},{server.endpoint}"
+        timeouts = ["--dial-timeout=3s", "--command-timeout=3s"]
+        assert run(["put", "k", "v", "--endpoints", endpoints, *timeouts]) == 0
 
 
 def test_a_compaction_has_no_table_and_prints_its_usual_line(capsys):

@@ -377,6 +377,7 @@ def test_a_file_that_cannot_be_written_is_named(
         ("snapshot restore saved.db --name=", ExitCode.USAGE, "--name"),
         ("snapshot restore saved.db --skip-hash-check=maybe", ExitCode.USAGE, "maybe"),
         ("snapshot restore saved.db --datadir d", ExitCode.USAGE, "--data-dir"),
+        ("restore url --encryption-key-file=", ExitCode.USAGE, "--encryption-key-file"),
         ("restore url --initial-cluster=", ExitCode.USAGE, "--initial-cluster"),
         ("defrag --data-dir=", ExitCode.USAGE, "--data-dir"),
         ("-w json nonsense --flag", ExitCode.USAGE, "nonsense"),
@@ -407,9 +408,13 @@ def test_etcdutl_restores_into_the_directory_of_etcd(file, monkeypatch, capsys):
         DataDirectory.open(Path("data"))
     Path("data").rename(link)
     monkeypatch.setattr(sys, "argv", ["zetcdutl"])
+    assert (run([*restore[:2], "missing.db"]) != 0, link.is_symlink()) == (True, True)
     assert (run(restore), link.is_symlink()) == (0, False)
     monkeypatch.setattr(sys, "argv", ["etcdutl"])
     assert run(restore) == ExitCode.DATA_DIR
+    link.rename("third")
+    link.mkdir()
+    assert (run(restore), Path("default.etcd").readlink()) == (0, link)
 
 
 def test_a_revision_bump_is_one_that_a_recovery_accepts(capsys):
