@@ -107,7 +107,7 @@ def source_problems(
 
 
 def _slowness(fence: SourceFence, member: MemberSocket) -> str:
-    """Return why an attempt is bound to time out, or "". Undoing it would pause clients for several more syncs.
+    """Return why an attempt would very likely time out, or "". Undoing it would pause clients for several more syncs.
 
     Before it can promote, an attempt waits for at least two entries on the standby and three on the source.
     """

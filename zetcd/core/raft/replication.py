@@ -363,6 +363,8 @@ def report_unreachable(r: Raft, peer: NodeID) -> None:
     progress = r.progress.get(peer)
     if progress is not None and progress.state is ProgressState.REPLICATE:
         progress.become_probe()
+    if peer == r.transferee:
+        r.transfer.has_answered = False
 
 
 def report_snapshot(r: Raft, peer: NodeID, *, is_ok: bool) -> None:

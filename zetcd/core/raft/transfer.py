@@ -44,7 +44,7 @@ class Transfer:
     def __init__(self, cause: Cause, started_at: Ticks) -> None:
         self.cause = cause
         self.started_at = started_at
-        #: Whether the target has answered a heartbeat since the start.
+        #: Whether the target has answered a heartbeat since the start, and has been reachable since.
         self.has_answered = False
         #: The tick at which `TimeoutNow` was sent, or None if the target is still catching up.
         self.told_at: Ticks | None = None
@@ -60,7 +60,11 @@ def is_overdue(r: Raft, *, is_unfit: bool) -> bool:
     own, timeout = r.transfer, r.options.election_ticks
     elapsed = r.fitness.now - own.started_at
     limit = TIMEOUTS_MAX * timeout if own.is_planned else timeout
-    if own.told_at is None and own.cause in (Cause.PRIORITY, Cause.REQUEST):
+    # A preferred member that already has every entry is waiting for slower disks than its own, and will vote quickly.
+    is_target_slow = r.progress[r.transferee].match_index < r.log.last_index
+    if own.told_at is None and (
+        own.cause is Cause.REQUEST or (own.cause is Cause.PRIORITY and is_target_slow)
+    ):
         limit //= 2
     return elapsed >= limit or (elapsed >= timeout and (is_unfit or not _awaits_disks(r)))
 

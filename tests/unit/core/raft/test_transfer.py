@@ -24,6 +24,8 @@ def wait_of(cause, synced_at, *, dies_at=NEVER, campaigns=True, is_fit=True, oth
     while node.is_transferring:
         if ticks == synced_at:
             acknowledge(node, 2, 3)
+        if ticks == dies_at > 0:
+            node.report_unreachable(3)
         sent = persist(node)
         is_target_up = ticks < dies_at and not (is_told and campaigns)
         for each in of_type(sent, Heartbeat):
@@ -47,6 +49,7 @@ def wait_of(cause, synced_at, *, dies_at=NEVER, campaigns=True, is_fit=True, oth
         (Cause.PRIORITY, 5, {}, (5, False, 1)),
         (Cause.REQUEST, NEVER, {"dies_at": 0}, (10, False, 1)),
         (Cause.REQUEST, 0, {"dies_at": 0}, (10, True, 1)),
+        (Cause.REQUEST, 0, {"dies_at": 2}, (10, True, 1)),
         (Cause.STOP, NEVER, {"dies_at": 0}, (10, False, 1)),
         (Cause.REQUEST, 0, {"campaigns": False}, (10, True, 1)),
         (Cause.REQUEST, NEVER, {"is_fit": False}, (10, False, 1)),
@@ -55,3 +58,16 @@ def wait_of(cause, synced_at, *, dies_at=NEVER, campaigns=True, is_fit=True, oth
 )
 def test_only_a_planned_transfer_waits_for_slow_disks(cause, synced_at, trouble, expected):
     assert wait_of(cause, synced_at, **trouble) == expected
+
+
+def test_a_preferred_member_with_a_fast_disk_waits_a_whole_timeout_for_the_other_disks():
+    node = leader_of()
+    acknowledge(node, 1, 2, 3)
+    node.propose([(NORMAL, b"x")])
+    node.transfer_leader(3, Cause.PRIORITY)
+    node.ready()
+    acknowledge(node, 2, 3)
+    for _ in range(9):
+        node.tick()
+    acknowledge(node, 2, 2)
+    assert of_type(persist(node), TimeoutNow)
