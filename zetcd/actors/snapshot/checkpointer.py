@@ -270,19 +270,19 @@ class Checkpointer:
             self._read_back(newest)
             return
         content = None if newest is None else newest.description.content
+        used_bytes = store.size().used_bytes
         growth = LogGrowth(
             applied_index=self._applied_index,
             marked_index=size.marked_index,
             bytes_since_mark=size.bytes_since_mark,
             checkpoint_index=index,
-            copy_bytes=max(
-                store.size().used_bytes, 0 if content is None else content.content_bytes
-            ),
+            copy_bytes=max(used_bytes, 0 if content is None else content.content_bytes),
             last_index=size.last_index,
             file_bytes=0 if newest is None else newest.trailer.file_bytes,
             is_disk_slow=size.pause_seconds > _SLOW_DISK_PAUSE_SECONDS,
             first_index=size.first_index,
             free_bytes=self._free_bytes(),
+            used_bytes=used_bytes,
         )
         is_wanted = any(
             index < each <= self._applied_index

@@ -86,6 +86,8 @@ class LogGrowth(NamedTuple):
     first_index: Index = 0
     #: The disk space that is available for checkpoints.
     free_bytes: int = sys.maxsize
+    #: The bytes in use in the store, whose large values are compressed. A checkpoint's file is no larger.
+    used_bytes: int = sys.maxsize
 
 
 def kept_count(configured: int, store_bytes: int) -> int:
@@ -122,12 +124,11 @@ def _has_room(growth: LogGrowth, options: PolicyOptions, log_bytes: int) -> bool
 
     It cannot be deleted when space runs out, because a log whose marked checkpoint is missing counts as damaged.
     """
-    bytes_max = min(growth.copy_bytes, growth.file_bytes + log_bytes)
+    bytes_max = min(growth.copy_bytes, growth.used_bytes, growth.file_bytes + log_bytes)
     kept_bytes = kept_count(options.checkpoints_kept, growth.copy_bytes) * bytes_max
     if _FREE_SHARE * kept_bytes <= growth.free_bytes:
         return True
     entries = growth.applied_index - growth.marked_index
     surplus = growth.applied_index - options.catchup_entries - growth.first_index
     released_bytes = log_bytes if surplus >= entries else log_bytes * surplus // max(1, entries)
-    # The log goes on growing, and nothing is released until the new file is complete.
-    return released_bytes >= bytes_max - growth.file_bytes and 2 * bytes_max <= growth.free_bytes
+    return released_bytes >= bytes_max - growth.file_bytes

@@ -88,6 +88,12 @@ def test_early_checkpoints_keep_the_log_of_a_small_store_from_filling_its_volume
     assert written_mib(OPTIONS, 800, 20, 50) < written_mib(EARLY, 800, 20, 50) == 5_000
 
 
+def test_a_store_that_compresses_well_keeps_its_early_checkpoints_on_a_tight_volume():
+    growth = LogGrowth(9_000, 8_000, 100 * MIB, 8_000, 300 * MIB, file_bytes=33 * MIB)
+    growth = growth._replace(first_index=3_500, free_bytes=130 * MIB, used_bytes=60 * MIB)
+    assert is_due(growth, EARLY)
+
+
 def test_during_a_replay_only_the_applied_log_counts() -> None:
     """The checkpoint is followed by a million log entries that total 4 GiB."""
     replay = LogGrowth(501, 500, 4096 * MIB, 500, 1024 * MIB, last_index=1_000_500)
