@@ -22,12 +22,12 @@ _CHECK_SECONDS_MIN: Final = 0.001
 _CHECK_SECONDS_MAX: Final = 1.0
 #: A client is slow if it takes longer than this to read its responses. It then loses only its precedence.
 _SLOW_SECONDS: Final = 5.0
-#: How long most of the budget must stand still before clients are dropped to make room. While half of the reserve is
-#: left, only crowds are waiting, so the clients get more time.
+#: Clients count as stalled if they have paused for some seconds, and together hold some share of the unread bytes. The
+#: shorter the pause, the more connections of a congested link have one.
 _STANDSTILL_SECONDS: Final = 10.0
-_FULL_STALL_SECONDS: Final = 3.0
-#: If all of a full budget stands still, no congested link can be the cause, and this time is enough.
-_FULL_STANDSTILL_SECONDS: Final = 1.0
+_STANDSTILLS: Final[dict[float, float]] = {_STANDSTILL_SECONDS: 0.75}
+#: Once the reserve runs low, watchers of other keys are waiting too, so shorter pauses count.
+_FULL_STANDSTILLS: Final[dict[float, float]] = {1.0: 1.0, 3.0: 0.9, **_STANDSTILLS}
 
 
 class _Account:
@@ -146,13 +146,13 @@ class UnreadResponses:
 
         A congested link starves some of its connections, so a pause counts only if it is the rule.
         """
-        is_full = self.budget.is_reserve_low()
-        if is_full and all(each.pause_seconds >= _FULL_STANDSTILL_SECONDS for each in holders):
-            return _FULL_STANDSTILL_SECONDS
-        seconds = _FULL_STALL_SECONDS if is_full else _STANDSTILL_SECONDS
         held_bytes = sum(each.counted_bytes for each in holders)
-        stalled_bytes = sum(each.counted_bytes for each in holders if each.pause_seconds >= seconds)
-        return seconds if 2 * stalled_bytes > held_bytes else float("inf")
+        standstills = _FULL_STANDSTILLS if self.budget.is_reserve_low() else _STANDSTILLS
+        for seconds, share in standstills.items():
+            stalled = (each.counted_bytes for each in holders if each.pause_seconds >= seconds)
+            if sum(stalled) >= share * held_bytes:
+                return seconds
+        return float("inf")
 
     def _drop(self, account: _Account, reason: str) -> None:
         self._refusals["slow-clients"] += 1
