@@ -265,7 +265,11 @@ class Cli:
         if any(getattr(flags, name) for name in _TLS) or not flags.insecure_transport:
             is_native = is_native_key(flags.cacert) and self._probed_scheme() == "tcp"
             scheme = "tcp" if is_native else "https"
-            given = [each.replace("unix://", "unixs://", 1) for each in given]
+            # As in etcdctl, TLS needs a host, so an unset variable cannot stand for the local member.
+            given = [
+                x if x[0] == ":" else y.replace("unix://", "unixs://", 1)
+                for x, y in zip(typed, given, strict=True)
+            ]
         elif is_etcdctl and is_for_etcd_api(tuple(given)):
             scheme = "http"
         else:

@@ -27,7 +27,7 @@ def plain_endpoint(typed: str) -> str:
         return f"{socket[1]}://{socket[2]}"
     text = re.sub(r"(?i)^(https?://[^/?#]+).*", r"\1", text)
     text = re.sub(r"^(\w+://)?\[([^:\]]+)\]", r"\1\2", text)
-    return re.sub(r"^(\w+://)?(?=:\d+$)", r"\g<1>127.0.0.1", text)
+    return re.sub(r"(?i)^(http://|tcp://)?(?=:\d+$)", r"\g<1>127.0.0.1", text)
 
 
 @cache

@@ -33,7 +33,8 @@ _OPTIONS: Final = (
     click.option(
         "--data-dir",
         type=_DIRECTORY,
-        help="Path to the data directory, which must be new or empty. Default: <name>.zetcd",
+        help="Path to the data directory, which must be new or empty. Default: <name>.zetcd, or for etcdutl "
+        "snapshot restore <name>.etcd, with a link under the other name.",
     ),
     click.option(
         "--wal-dir",
@@ -129,7 +130,7 @@ def member_of(options: dict[str, object]) -> Config:
         if other.is_dir() and any(other.iterdir()):
             raise DataDirMismatch(
                 f"{other} already contains data, so the zetcd etcd command would use that directory instead of "
-                f"{data_dir}; move the existing directory elsewhere, or pass --data-dir {data_dir} explicitly"
+                f"{data_dir}; move the existing directory elsewhere, or pass another --data-dir"
             )
     config = bootstrap_config_from_table(
         {

@@ -55,6 +55,11 @@ def _check_kind(path: Path, key: str) -> None:
     if path.is_dir():
         return
     if path.is_symlink() and not path.exists():
+        if path.readlink().suffix in (".etcd", ".zetcd") and len(path.readlink().parts) == 1:
+            raise DataDirMismatch(
+                f"{key} {path} is a symlink to {path.readlink()}, which does not exist; etcdutl makes such a link "
+                f"beside the data that it restores, so replace the link with the directory {path.readlink()}"
+            )
         raise DataDirMismatch(
             f"{key} {path} is a symlink to {path.readlink()}, which does not exist; mount the target disk, or "
             f"replace the link with the member's data. To start without data, run: "

@@ -8,6 +8,7 @@ import pytest
 
 from tests.unit.client.scripted_server import ScriptedServer
 from zetcd.commands.zetcdctl.cli import Cli, Flags
+from zetcd.errors import InvalidArgument
 
 
 @pytest.fixture(autouse=True)
@@ -67,3 +68,11 @@ def test_zetcdctl_keeps_the_native_protocol(monkeypatch):
     monkeypatch.setattr(sys, "argv", ["zetcdctl"])
     assert endpoints() == "tcp://127.0.0.1:2382"
     assert endpoints(endpoints="localhost") == "tcp://localhost:2382"
+
+
+@pytest.mark.parametrize(
+    "flags", [{"endpoints": "https://:2379"}, {"endpoints": ":2379", "cacert": "a"}]
+)
+def test_tls_needs_a_host(flags):
+    with pytest.raises(InvalidArgument):
+        endpoints(**flags)

@@ -404,7 +404,7 @@ def test_etcdutl_restores_into_the_directory_of_etcd(file, monkeypatch, capsys):
         assert link.readlink() == Path("default.etcd")
         assert (link.readlink().rename(moved) / "wal").is_dir()
     link.rename("data")
-    with pytest.raises(DataDirMismatch, match="symlink"):
+    with pytest.raises(DataDirMismatch, match="etcdutl"):
         DataDirectory.open(Path("data"))
     Path("data").rename(link)
     monkeypatch.setattr(sys, "argv", ["zetcdutl"])
