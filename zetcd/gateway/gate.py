@@ -40,7 +40,7 @@ from zetcd.gateway.pending import (
     as_safe_to_retry,
 )
 from zetcd.gateway.read_rounds import ReadRounds
-from zetcd.gateway.transport.grpc.head import Head, is_clientv3, is_own_client
+from zetcd.gateway.transport.grpc.head import Head, is_clientv3
 from zetcd.health.serving import Obstacle, Requirement, ServingState
 from zetcd.messages.base import Message
 from zetcd.messages.cluster import AlarmAction, AlarmRequest, HashKVRequest
@@ -124,11 +124,13 @@ def can_redirect(pending: Pending) -> bool:
     )
 
 
-def is_retried_renewal(credentials: Credentials, request: Message) -> bool:
-    """Return whether a request is a lease renewal that its client repeats, at another member if it knows one."""
-    return type(request) is LeaseKeepAliveRequest and (
-        not isinstance(credentials, Head) or is_clientv3(credentials) or is_own_client(credentials)
-    )
+def is_balanced_renewal(credentials: Credentials, request: Message) -> bool:
+    """Return whether a request is a lease renewal of clientv3, which comes to this member although it knows others.
+
+    zetcd's clients stay with one member, so they come to one that has just started only if they know no other.
+    """
+    is_renewal = type(request) is LeaseKeepAliveRequest
+    return is_renewal and isinstance(credentials, Head) and is_clientv3(credentials)
 
 
 def can_bypass_writes(request: Message) -> bool:
@@ -349,7 +351,7 @@ class ReadinessGate:
     def retry_after_catch_up(self, pending: Pending, refusal: ZetcdError, step: Step) -> None:
         """Wait for this member to catch up with the leader, then retry the step that rejected the request."""
         then = partial(self._retry, pending, refusal, step)
-        can_move = is_retried_renewal(pending.credentials, pending.request)
+        can_move = is_balanced_renewal(pending.credentials, pending.request)
         self.confirm_refusal(pending.started, then, can_move=can_move)
 
     def _retry(self, pending: Pending, refusal: ZetcdError, step: Step, is_confirmed: bool) -> None:

@@ -12,7 +12,7 @@ from tests.unit.gateway.stage import ALICE, NODE, TERM, Stage
 from tests.unit.gateway.transport.grpc.peer import data, header_block, headers, message
 from zetcd.api.http2.frames import GOAWAY
 from zetcd.core.apply.batch_execution import error_body
-from zetcd.errors import Code, NoLeader, RetryClass, Unhealthy, UserEmpty
+from zetcd.errors import Code, NoLeader, RetryClass, UserEmpty
 from zetcd.gateway.etcd.proto import rpc_pb2 as pb
 from zetcd.health.aside import CATCHING_UP
 from zetcd.messages.auth import AuthenticateRequest
@@ -195,18 +195,25 @@ def test_a_watch_of_our_clients_is_sent_away_only_after_the_renewal_that_follows
 
 
 @pytest.mark.parametrize(
-    ("applied", "is_sent_away"),
+    ("applied", "is_unconfirmed"),
     [((*SCENE, GRANT, ENABLE), False), ((*SCENE[:2], ENABLE), True), ((), True)],
     ids=["the user", "no such user yet", "no authentication yet"],
 )
-def test_a_renewal_is_sent_away_if_the_stale_store_cannot_confirm_its_token(applied, is_sent_away):
-    stage = GuardedStage(*SCENE, GRANT, ENABLE)
+@pytest.mark.parametrize("client", [CLIENTV3, OWN_CLIENT])
+def test_a_renewal_waits_or_moves_if_the_stale_store_cannot_confirm_its_token(
+    applied, is_unconfirmed, client
+):
+    current = GuardedStage(*SCENE, GRANT, ENABLE)
+    stage = EtcdStage(current.options)
     stage.gateway.service.set_backend(GuardedStage(*applied).backend)
-    request_id = become(stage, "replaying").request_and_turn(LeaseKeepAliveRequest(1))
-    for anonymous in [each for each in stage.questions() if not each.callers]:
+    peer = begin(
+        become(stage, "replaying"), "lease renewal", client, (b"token", current.token.encode())
+    )
+    questions = stage.questions()
+    assert any(each.callers for each in questions) != is_unconfirmed
+    for anonymous in [each for each in questions if not each.callers]:
         stage.answer_questions(anonymous, decoder_of(ErrorBody).decode(error_body(UserEmpty())))
     run(stage, 0.1)
-    assert not stage.has_answer(request_id)
-    run(become(stage, "replaying, aside"), 0.1)
-    errors = [(body.number, body.retry) for _, body in stage.received()]
-    assert errors == [(Unhealthy.number, RetryClass.SAFE)] * is_sent_away
+    assert ending(stage, peer) is None
+    run(become(stage, "replaying, aside"), 0.1, 0.1)
+    assert ending(stage, peer) == (RETRIED if is_unconfirmed and client == CLIENTV3 else None)

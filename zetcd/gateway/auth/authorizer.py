@@ -23,7 +23,7 @@ from zetcd.core.auth import Permissions
 from zetcd.core.mvcc.backend import Backend, ReadTransaction
 from zetcd.errors import InvalidAuthToken, Timeout, UserEmpty, ZetcdError
 from zetcd.gateway.auth.identity import ANONYMOUS, Authenticator
-from zetcd.gateway.gate import ReadinessGate, is_retried_renewal, unconfirmed_error
+from zetcd.gateway.gate import ReadinessGate, is_balanced_renewal, unconfirmed_error
 from zetcd.gateway.pending import Credentials, as_safe_to_retry
 from zetcd.messages.auth import Caller
 from zetcd.messages.base import Message
@@ -129,7 +129,7 @@ class Authorizer:
             caller = self._admit(credentials, request, now)
         except ZetcdError as refusal:
             decide = partial(self._recheck, (credentials, request, now), refusal, then)
-            can_move = is_retried_renewal(credentials, request)
+            can_move = is_balanced_renewal(credentials, request)
             self._gate.confirm_refusal(
                 now, decide, may_wait=not is_status(request), can_move=can_move
             )
