@@ -90,9 +90,11 @@ OVERLAPPING = {
     f"{_MEMORY}::test_a_store_is_in_memory_after_a_snapshot": "tests/unit/actors/apply/test_store_moves.py",
     "tests/manual/test_own_authority.py": "tests/manual/test_manual.py",
     "tests/manual/test_roll_back.py": f"{_UPGRADE}[0.7.0]",
-    f"{_UPGRADE}[0.8.0]": f"{_UPGRADE}[0.9.0]",
-    f"{_ALTERNATION}[0.8.0]": f"{_ALTERNATION}[0.9.0]",
-    f"{_LOCKS}[0.8.0]": f"{_LOCKS}[0.9.0]",
+    **{
+        f"{test}[{release}]": f"{test}[0.11.0]"
+        for test in (_UPGRADE, _ALTERNATION, _LOCKS)
+        for release in ("0.8.0", "0.9.0", "0.10.0")
+    },
     f"{_UPGRADE}[0.6.0]": f"{_UPGRADE}[0.7.0]",
     f"{_UPGRADE}[0.5.0]": f"{_UPGRADE}[0.7.0]",
     f"{_UPGRADE}[0.4.0]": f"{_UPGRADE}[0.7.0]",

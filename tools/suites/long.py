@@ -49,7 +49,7 @@ class Suite(NamedTuple):
 #: The gate's other parts do not cover the overlapping tests in these folders.
 _UNCOVERED = "tests/compatibility tests/manual tests/surroundings"
 #: The chart's basic story, and the upgrades from the previous release under the chart, the operator and kubeadm.
-_OLD = " or ".join(f"0.{minor}.0" for minor in range(3, 10))
+_OLD = " or ".join(f"0.{minor}.0" for minor in range(3, 11))
 _STORIES = f"three_members_survive or go_up_back or go_up_and_back and not ({_OLD})"
 LONG_SUITES = (
     Suite("test-overlapping", 12, f"PYTEST='{_UNCOVERED}'", (ROOT, "go")),
