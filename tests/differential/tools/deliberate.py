@@ -107,7 +107,12 @@ DELIBERATE: dict[str, Callable[[Met], bool]] = {
         and any("" in each.split(",") for each in met.line.values("endpoints"))
         and bool(met.ours.stdout)
     ),
-    "a TTL has a unit": lambda met: met.only_we_accept and "10m" in met.line.words,
+    "a TTL has a unit, or that of `lease grant` is hexadecimal": lambda met: (
+        met.only_we_accept
+        and (
+            "10m" in met.line.words or ("bad TTL" in met.theirs.stderr and "0x10" in met.line.words)
+        )
+    ),
     "a password prompt": lambda met: met.is_same_without(
         r"(?m)^(Type p|P)assword of .*\n", "user add"
     ),

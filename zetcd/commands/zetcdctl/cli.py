@@ -9,7 +9,7 @@ from __future__ import annotations
 import os
 import socket
 import sys
-from collections.abc import Callable, Container, Iterator, Sequence
+from collections.abc import Callable, Iterator, Sequence
 from contextlib import contextmanager, suppress
 from dataclasses import dataclass, field, replace
 from typing import Any, Final, cast
@@ -188,7 +188,7 @@ class Cli:
                 sys.stderr.write(f"{variable_of(name)}={value}\n")
         self._replace_zero_timeouts()
 
-    def read_variables(self, names: Container[str] = ()) -> None:
+    def read_variables(self, names: Sequence[str] = ()) -> None:
         """Give each flag that is not on the command line the value of its variable. ``names`` limits the flags."""
         texts = from_variables(os.environ, {each.replace("_", "-") for each in self.given})
         for flag in (x for x in GLOBAL_FLAGS if x.name in texts and (not names or x.name in names)):
