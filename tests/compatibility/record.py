@@ -2,7 +2,7 @@
 
     .venv/bin/python tests/compatibility/record.py RELEASE CHECKOUT [NAME ...]
 
-CHECKOUT is a checkout of that release, including its ``.venv``. Each file is recorded only once. The files in
+CHECKOUT is a checkout of that release, including its ``.venv``. Each release is recorded only once. The files in
 ``tests/testdata/released`` capture how a release actually behaved, so changing one means breaking compatibility.
 """
 
@@ -38,6 +38,8 @@ DOWNGRADE_TARGET: Final = OLDER_FORMATS[-1]
 #: The git commit for the first release.
 REVISION: Final = RELEASES["0.1.0"]
 FOLDER: Final = Path(__file__).parents[1] / "testdata" / "released"
+#: One line for each item of any release's interface. Its descriptions are keyed by the releases that share them.
+SURFACE: Final = FOLDER / "surface.json"
 #: The recordings for each release. Each is produced by the module of the same name in this directory.
 RECORDED: Final = {
     "0.1.0": ("session", "directories", "restored", "surface"),
@@ -66,7 +68,7 @@ def releases_since(first: str) -> list[str]:
 
 def recorded(release: str, name: str) -> Path:
     """Return the path of the output that module ``name`` produced with ``release``."""
-    suffix = "json" if name in ("session", "surface", "operator_record") else "tar.xz"
+    suffix = "json" if name in ("session", "operator_record") else "tar.xz"
     return FOLDER / f"{name}-{RELEASES[release]}.{suffix}"
 
 
@@ -78,13 +80,42 @@ def record(release: str, checkout: Path, name: str) -> None:
     environment = {**os.environ, "PYTHONPATH": path, "PYTHONSAFEPATH": "1"}
     command = [checkout / ".venv/bin/python", Path(__file__).with_name(f"{name}.py")]
     done = subprocess.run(command, env=environment, check=True, stdout=subprocess.PIPE)
-    recorded(release, name).write_bytes(done.stdout)
-    print(f"{recorded(release, name)}: {len(done.stdout)} bytes")
+    if name == "surface":
+        surfaces = {each: surface_of(each) for each in RELEASES if each != release}
+        SURFACE.write_text(merged(surfaces | {release: _items(done.stdout)}))
+    else:
+        recorded(release, name).write_bytes(done.stdout)
+    print(f"{name} of {release}: {len(done.stdout)} bytes")
+
+
+def merged(surfaces: dict[str, list[dict[str, Any]]]) -> str:
+    """Return the text of `SURFACE` for these releases' items."""
+    found: dict[tuple[str, str], dict[str, list[str]]] = {}
+    for release in sorted(surfaces, key=list(RELEASES).index):
+        for item in surfaces[release]:
+            # Descriptions are compared as text, because the order of fields and parameters matters.
+            texts = found.setdefault((item["section"], item["name"]), {})
+            texts.setdefault(json.dumps(item["is"]), []).append(release)
+    lines = []
+    for (section, name), texts in sorted(found.items()):
+        told = {" ".join(releases): json.loads(text) for text, releases in texts.items()}
+        lines.append(json.dumps({"section": section, "name": name, "is": told}) + "\n")
+    return "".join(lines)
+
+
+def _items(lines: bytes) -> list[dict[str, Any]]:
+    return [json.loads(line) for line in lines.splitlines()]
 
 
 @cache
 def surface_of(release: str) -> list[dict[str, Any]]:
-    return [json.loads(line) for line in recorded(release, "surface").read_text().splitlines()]
+    """Return the items of a release's interface, as `surface.py` printed them."""
+    return [
+        item | {"is": told}
+        for item in _items(SURFACE.read_bytes())
+        for releases, told in item["is"].items()
+        if release in releases.split()
+    ]
 
 
 if __name__ == "__main__":

@@ -9,7 +9,7 @@ from typing import Any, Final
 
 import pytest
 
-from tests.compatibility.record import RELEASES, surface_of
+from tests.compatibility.record import RELEASES, SURFACE, merged, surface_of
 from tests.compatibility.surface import surface
 from zetcd.compat.names import RENAMED
 
@@ -120,6 +120,12 @@ def with_current_fields(old, new):
         after if before not in new and after not in old else before: old[before]
         for before, after in zip(old, new, strict=False)
     }
+
+
+def test_every_release_is_recorded_and_survives_the_recording_of_another():
+    surfaces = {release: surface_of(release) for release in RELEASES}
+    assert [release for release, items in surfaces.items() if not items] == []
+    assert merged(surfaces).splitlines() == SURFACE.read_text().splitlines()
 
 
 def test_a_renamed_field_is_accepted_but_a_moved_one_is_not():
