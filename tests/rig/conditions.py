@@ -23,6 +23,7 @@ from zetcd.messages.kv import PutRequest, TxnRequest, TxnResponse
 
 _WRITERS = 4
 _KEYS_PER_TRANSACTION = 125
+_ETCD_REQUEST_BYTES_MAX = 1536 << 10
 
 
 @dataclass
@@ -102,7 +103,9 @@ class GrownStore(Fault):
     value_bytes: int = 200
 
     def prepare(self, cluster: Cluster) -> None:
-        fitting = cluster.nodes[0].config.max_request_bytes // (2 * self.value_bytes + 100)
+        node = cluster.nodes[0]
+        limit = _ETCD_REQUEST_BYTES_MAX if node.system.etcd else node.config.max_request_bytes
+        fitting = limit // (2 * self.value_bytes + 100)
         step = min(fitting, _KEYS_PER_TRANSACTION)
 
         def request(first: int) -> TxnRequest:
