@@ -185,6 +185,7 @@ def _run_all(
             process.terminate()
         pool.shutdown()
     print(report.summary(results, judge))
+    print(f"\n{report.losses(results, {name: x.spared for name, x in scenarios.items()})}")
     return results
 
 

@@ -166,14 +166,18 @@ class Cluster:
         found = [answer[2] for node in self.running if (answer := node.leadership()) is not None]
         return max(found, default=0)
 
-    def move_leader(self, target: Node) -> None:
-        """Transfer leadership to ``target`` and wait until it is the leader."""
+    def move_leader(self, target: Node) -> int:
+        """Transfer leadership to ``target``, wait until it is the leader, and return the number of requests."""
+        requests = 0
 
         def moved() -> bool:
+            nonlocal requests
             leader = self.leader()
             if leader is target:
                 return True
+            requests += 1
             leader.attempt(lambda client: client.move_leader(target.member_id()), 3.0)
             return False
 
         wait_until(moved, f"{target.name} leads")
+        return requests

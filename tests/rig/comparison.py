@@ -18,7 +18,7 @@ from bench.peers.build import build_program
 from bench.systems.network import Machine, network_missing
 from tests import crashes
 from tests.rig.judge import RUNS_MAX, Judge, Outcome, Run
-from tests.rig.run import Scenario, run
+from tests.rig.run import Scenario, Void, run
 from tests.rig.systems import System
 
 #: This timeout only frees the other systems from one that hangs.
@@ -90,6 +90,7 @@ def _run_apart(scenario: Scenario, system: System, logs: Path, barrier: Barrier)
             barrier.abort()
             traceback.print_exc()
             outcome = Outcome(error=f"{type(error).__name__}: {error}".splitlines()[0])
+            outcome.is_void = isinstance(error, Void)
         outcome.crashes = crashes.take_unexpected()
     (logs / "outcome.json").write_bytes(msgspec.json.encode(outcome))
 

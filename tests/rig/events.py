@@ -138,7 +138,9 @@ class JoinLearner(Fault):
             self._id = wait_until(partial(self._add, client), "the cluster accepts a learner")
             revision = client.get("serving").header.revision
         learner.start()
-        stage.strikes += stage.wait(lambda: _revision(learner) >= revision, 3 * PATIENCE_SECONDS)
+        has_caught_up = stage.wait(lambda: _revision(learner) >= revision, 3 * PATIENCE_SECONDS)
+        stage.expect(has_caught_up, "the learner did not catch up")
+        stage.strikes += 1
 
     def _add(self, client: Client) -> int:
         url = self._learner.advertised_url

@@ -15,6 +15,8 @@ _SCATTERING = ("failed_calls", "lost_leases", "elections", "pause")
 _ERRORS_SURE = 3.0
 #: The standard errors that justify a second run. A real difference grows with the square root of the runs.
 _ERRORS_SUSPECT = 1.4
+#: A strike is far worse than another if it costs this many times as much, plus the measure's margin.
+_FAR_FACTOR = 2
 
 
 @dataclass(frozen=True)
@@ -30,6 +32,8 @@ class Counts:
     elections: int = 0
     #: The longest time in which no client's put succeeded, in seconds.
     pause: float = 0
+    #: The members' processes that the kernel killed for lack of memory.
+    memory_kills: int = 0
 
 
 @dataclass
@@ -40,6 +44,8 @@ class Outcome:
     strikes: list[dict[str, Counts]] = field(default_factory=list)
     #: Why the run did not finish.
     error: str = ""
+    #: Whether it did not finish because the event did not happen, which says nothing about the system's recovery.
+    is_void: bool = False
     #: The reports of actors that crashed.
     crashes: list[str] = field(default_factory=list)
     notes: list[str] = field(default_factory=list)
@@ -72,10 +78,16 @@ class Judge:
     tolerances: Mapping[str, float]
     #: The share of the other system's total that is tolerated in addition.
     share: float = 0
+    #: For the measures whose worst strikes are compared too, what ordinary bad luck can add to a strike.
+    margins: Mapping[str, float] = field(default_factory=dict)
+    #: Whether a single run in which only the first system does not recover is merely repeated.
+    forgives_once: bool = False
 
     def worse(self, runs: list[Run], other: str) -> list[str]:
         """Return the ways in which the first system is worse. A difference that could not be retested counts."""
-        if _unfinished([run for run in runs if other in run and run[other].strikes]) > 1:
+        beside = [_first(run) for run in runs if other in run and run[other].strikes]
+        unfinished = [each for each in beside if not each.strikes]
+        if len(unfinished) > 1 or not (self.forgives_once or all(x.is_void for x in unfinished)):
             return ["only it does not finish"]
         pairs = _pairs(runs, other)
         times_min, errors_min = 1, _ERRORS_SUSPECT
@@ -108,9 +120,20 @@ class Judge:
                 > theirs.total(measure, client) * (1 + self.share) + tolerance
                 for ours, theirs in pairs
             )
+            what = f"{client} {measure.replace('_', ' ')}"
             if times:
-                what = f"{client} {measure.replace('_', ' ')}"
                 yield what, times, _standard_errors(pairs, client, measure)
+            # One bad strike is one standard error, however bad it is, so the scatter must not excuse it.
+            if times := self._runs_far_worse(pairs, client, measure):
+                yield f"{what} in the worst strike", times, math.inf
+
+    def _runs_far_worse(
+        self, pairs: list[tuple[Outcome, Outcome]], client: str, measure: str
+    ) -> int:
+        """Return how many runs had a strike far worse than the other system's worst in any run."""
+        worst = max(max(theirs.samples(client, measure)) for _, theirs in pairs)
+        limit = worst * _FAR_FACTOR + self.margins.get(measure, math.inf)
+        return sum(max(ours.samples(client, measure)) > limit for ours, _ in pairs)
 
 
 def _standard_errors(pairs: list[tuple[Outcome, Outcome]], client: str, measure: str) -> float:

@@ -13,7 +13,9 @@ from tests.rig.judge import Judge
 from tests.rig.run import Scenario
 
 #: Four calls are two seconds of a client's load, which is the longest randomized election timeout.
-JUDGE = Judge({"failed_calls": 4, "lost_leases": 0, "ended_watches": 0, "surprises": 0})
+JUDGE = Judge(
+    {"failed_calls": 4, "lost_leases": 0, "ended_watches": 0, "surprises": 0, "memory_kills": 0}
+)
 ROWS = {
     "members": ("one", "three", "one-down", "one-behind"),
     "store": ("memory", "disk", "container"),
@@ -53,7 +55,8 @@ class Layout:
         trouble = DiskTrouble(self.fault, self.impaired, self.seconds, self.seed)
         trouble.wakes_members = self.members == "one-behind"
         clients = callers(Caller(), one=(first,), **several)
-        return Scenario(trouble, (store, *down.get(self.members, ())), clients, self.size)
+        conditions = (store, *down.get(self.members, ()))
+        return Scenario(trouble, conditions, clients, self.size, hit=tuple(self.impaired))
 
     def __str__(self) -> str:
         return (

@@ -5,12 +5,14 @@ from __future__ import annotations
 from tests.rig.judge import Judge, Outcome, Run, has_crashed, is_incomplete
 
 _TOTALS = ("failed_calls", "lost_leases", "ended_watches", "surprises", "elections")
+#: The entries of a strike that are not clients.
+_NO_CLIENTS = ("cluster", "moves")
 
 
 def details(runs: list[Run]) -> str:
     """Return the failed calls and the losses of each client in each run."""
     finished = [each for run in runs for each in run.values() if each.strikes]
-    names = [name for each in finished[:1] for name in each.strikes[0] if name != "cluster"]
+    names = [name for each in finished[:1] for name in each.strikes[0] if name not in _NO_CLIENTS]
     rows, remarks = [["run", "system", *names, "elections", "pauses"]], []
     for number, run in enumerate(runs, 1):
         for system, each in run.items():
@@ -34,6 +36,20 @@ def summary(results: dict[str, list[Run]], judge: Judge) -> str:
         "Failed calls / lost leases / ended watches / surprises / elections, and the mean pause"
     )
     return f"{legend}, in the first finished run:\n{table(rows)}"
+
+
+def losses(results: dict[str, list[Run]], spared: dict[str, list[str]]) -> str:
+    """Return the scenarios in which the first system lost a lease, or failed a call of a ``spared`` client."""
+    rows = []
+    for title, runs in results.items():
+        finished = [ours for ours, *_ in (run.values() for run in runs) if ours.strikes]
+        leases = sum(each.total("lost_leases") for each in finished)
+        calls = sum(each.total("failed_calls", x) for each in finished for x in spared[title])
+        if leases or calls:
+            rows.append([title, str(leases), str(calls), str(len(finished))])
+    heads = ["scenario", "lost leases", "failed calls at members that were not hit", "runs"]
+    found = f"\n{table([heads, *rows])}" if rows else " none"
+    return f"Losses of the first system, whatever the verdict:{found}"
 
 
 def grid(results: dict[str, list[Run]], judge: Judge) -> str:

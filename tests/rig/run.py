@@ -9,7 +9,7 @@ import tempfile
 import time
 from collections.abc import Callable, Iterator
 from contextlib import ExitStack, contextmanager
-from dataclasses import dataclass
+from dataclasses import dataclass, replace
 from pathlib import Path
 
 from tests.rig.clients import Caller, Clients
@@ -24,6 +24,10 @@ from zetcd.runtime.lmdb.memory_directory import remove_orphans
 _MARGIN_SECONDS = 1.0
 
 
+class Void(AssertionError):
+    """Raised if a run could not be set up, or if its event had no effect."""
+
+
 @dataclass(frozen=True)
 class Scenario:
     """An event that happens to a cluster and its clients. Member 0 leads each time that it begins."""
@@ -34,6 +38,13 @@ class Scenario:
     members: int = 3
     #: How often the event happens in a run.
     strikes: int = 1
+    #: The numbers of the members that the event hits.
+    hit: tuple[int, ...] = ()
+
+    @property
+    def spared(self) -> list[str]:
+        """The clients that know none of the members that are hit."""
+        return [each.name for each in self.clients if set(each.members).isdisjoint(self.hit)]
 
     def missing(self) -> str:
         return first_missing([*self.conditions, self.event])
@@ -53,18 +64,25 @@ def run(
     """Count what each strike costs. ``meet`` waits for the systems that run beside this one.
 
     Raises:
-        AssertionError: the event did not happen, or the cluster did not recover.
+        Void: the event did not happen.
+        AssertionError: the cluster did not recover.
     """
     scenario = copy.deepcopy(scenario)
     logs.mkdir(parents=True, exist_ok=True)
-    with _staged(scenario, system, logs) as stage, ExitStack() as stack:
-        meet()
-        clients = Clients(scenario.clients, stage.cluster, logs, stack)
+    with ExitStack() as stack:
+        try:
+            stage = stack.enter_context(_staged(scenario, system, logs))
+            meet()
+            clients = Clients(scenario.clients, stage.cluster, logs, stack)
+        except Exception as error:
+            raise Void(f"{type(error).__name__}: {error}") from error
         strikes = [_strike(scenario, stage, meet) for _ in range(scenario.strikes)]
         clients.finish()
         if kills := sum(node.cgroup.kills() for node in stage.cluster.nodes if node.cgroup):
             stage.note(f"{kills} processes ran out of memory")
-        return Outcome(list(_counts(strikes, clients)), notes=stage.notes)
+        counts = list(_counts(strikes, clients))
+        counts[-1]["cluster"] = replace(counts[-1]["cluster"], memory_kills=kills)
+        return Outcome(counts, notes=stage.notes)
 
 
 @contextmanager
@@ -93,27 +111,43 @@ def _staged(scenario: Scenario, system: System, logs: Path) -> Iterator[Stage]:
 def _strike(scenario: Scenario, stage: Stage, meet: Callable[[], None]) -> _Strike:
     event, cluster, before = scenario.event, stage.cluster, stage.strikes
     margin = _MARGIN_SECONDS if scenario.clients else 0
-    cluster.move_leader(cluster.nodes[0])
+    move = _move_leader_back(stage)
     meet()
     # The random part moves the event relative to the heartbeats and the renewals.
     stage.hold(margin * stage.rng.uniform(0.5, 1.5))
     term, began = cluster.highest_term(), _log(stage.directory, "the event begins")
     event.inject(stage)
     assert not stage.complaints, stage.complaints[0]
-    assert stage.strikes > before, "the event did not happen"
+    if stage.strikes <= before:
+        raise Void("the event did not happen")
     # Starting a member takes the processors from a system whose event is still going on.
     meet()
     _log(stage.directory, "the event ends")
     event.heal(stage)
     cluster.wait_serving()
     stage.hold(margin)
-    counts, stage.costs = stage.costs, {}
+    counts, stage.costs = stage.costs | {"moves": move}, {}
     return _Strike(
         began,
         _log(stage.directory, "the cluster has recovered"),
         counts,
         cluster.highest_term() - term,
     )
+
+
+def _move_leader_back(stage: Stage) -> Counts:
+    cluster, began = stage.cluster, time.monotonic()
+    _, term = cluster.leader_and_term()
+    requests = cluster.move_leader(cluster.nodes[0])
+    elections = cluster.leader_and_term()[1] - term
+    return move_cost(requests, elections, time.monotonic() - began, stage.note)
+
+
+def move_cost(requests: int, elections: int, seconds: float, note: Callable[[str], None]) -> Counts:
+    """Count the elections beyond the one that a transfer needs, and note a transfer that was not smooth."""
+    if max(requests, elections) > 1:
+        note(f"moving the leader took {requests} requests, {elections} elections, {seconds:.1f} s")
+    return Counts(elections=max(0, elections - 1))
 
 
 def _counts(strikes: list[_Strike], clients: Clients) -> Iterator[dict[str, Counts]]:

@@ -20,11 +20,14 @@ JUDGE = Judge(
         "surprises": 0,
         "elections": 0,
         "pause": 0.2,
+        "memory_kills": 0,
     },
     share=0.1,
+    # A series of split votes can cost this much: eight seconds of a client's calls, and its leases once.
+    margins={"failed_calls": 40, "lost_leases": 4, "elections": 5, "pause": 8},
 )
 _WORKLOAD = Caller(interval=0.4, deadline=5, ttl=5, leases=4, replaces=True)
-#: Each event, how often it happens in a run, and the member at which the clients that know all members start.
+#: Each event, how often it happens in a run, and the member that it hits, where the clients that know all start.
 EVENTS = {
     "leader-killed": (KillLeader(), 10, 0),
     "leader-frozen": (LoseMember("frozen"), 5, 0),
@@ -42,6 +45,7 @@ CELLS = {
         faults,
         callers(_WORKLOAD, one=(1,), all=(first, (first + 1) % 3, (first + 2) % 3)),
         strikes=strikes,
+        hit=(first,),
     )
     for name, (event, strikes, first) in EVENTS.items()
     for condition, faults in CONDITIONS.items()
