@@ -11,6 +11,7 @@ PASSED, FAILED, NOT_RUN = "passed", "FAILED", "could not run"
 _TOTALS = re.compile(
     r"^(?:=+ (.*) in \d+\.\d+s.* =+|(\d+ passed, .* not available))$", re.MULTILINE
 )
+_ROUNDS = re.compile(r"(\d+) passed, \d+ failed, (\d+) void")
 _SKIP = re.compile(r"^SKIPPED \[\d+\] \S+ (.*)$", re.MULTILINE)
 
 
@@ -33,4 +34,6 @@ def judge(target: str, code: int, log: str) -> tuple[str, str]:
         return NOT_RUN, f"{skips[0] if skips else 'no test passed'} ({totals})"
     if re.search(r"\b[1-9]\d* not available", totals):
         return NOT_RUN, f"some faults are not available here ({totals})"
+    if any(int(passed) <= int(void) for passed, void in _ROUNDS.findall(totals)):
+        return NOT_RUN, f"most rounds must be valid ({totals})"
     return PASSED, totals
