@@ -170,7 +170,7 @@ test-all: ## run everything that CI runs, in about an hour
 test-long: $(DEV) ## run the long suites, which take several hours, and list the commands that replay failures (SUITES="sim damage" DATE=today for new seeds)
 	@exec $(BIN)/python -m tools.suites.long --date "$(DATE)" $(SUITES)
 
-gate: $(DEV) $(if $(SHOW),,$(WHEEL)) ## check a release: `make compare` and a part of every long suite, as root; takes three hours, and resumes if run again (PARTS="sim damage" ACCEPT=commit SHOW=1)
+gate: $(DEV) $(if $(SHOW),,$(WHEEL)) ## check a release: `make compare` and a part of every long suite, as root; takes three and a half hours, and resumes if run again (PARTS="sim damage" ACCEPT=commit SHOW=1)
 	@exec $(BIN)/python -m tools.suites.gate $(addprefix --accept ,$(ACCEPT)) $(if $(SHOW),--show) $(PARTS)
 
 long-suites: ## print the long suites that this machine's kernel can run, as a JSON array
