@@ -63,7 +63,8 @@ def node():
     with tempfile.TemporaryDirectory(dir="/tmp") as directory:
         node = Node(directory)
         yield node
-        for pipes in list(node.opened):
+        # libzmq 4.3.5 aborts if a receiver leaves while a closed socket is still in the middle of a message for it.
+        for pipes in reversed(list(node.opened)):
             node.close(pipes)
 
 
