@@ -49,6 +49,8 @@ class Caller:
     leases: int = 1
     #: Whether the client takes a new lease when it has lost one.
     replaces: bool = False
+    #: Whether clientv3's watch requires a leader, as that of ``etcdctl watch`` does.
+    needs_leader: bool = False
 
 
 def callers(workload: Caller, **known: tuple[int, ...]) -> tuple[Caller, ...]:
@@ -70,6 +72,7 @@ class Clients:
         listed = (PutRequest(b"listed/%d" % number, b"") for number in range(_LISTED_KEYS))
         commit(self._client, TxnRequest(success=tuple(listed)))
         self._all = {each: _start(each, cluster, logs, stack) for each in specs}
+        self.are_any = bool(specs)
         self._short_of_keys: set[Caller] = set()
         for spec, each in self._all.items():
             if isinstance(each, Bystander):

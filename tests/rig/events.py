@@ -80,6 +80,47 @@ class KillLeader(LoseMember):
 
 
 @dataclass
+class RestartAll(Fault):
+    """All members are killed. Member 1 returns first, and is alone for long enough that its clients reconnect."""
+
+    seconds: float = 6
+
+    def inject(self, stage: Stage) -> None:
+        stage.cluster.kill_all()
+        stage.cluster.nodes[1].start()
+        stage.hold(self.seconds)
+        stage.strikes += 1
+
+    def heal(self, stage: Stage) -> None:
+        stage.cluster.start_missing()
+
+
+@dataclass
+class MoveLeader(Fault):
+    """The leadership is moved to member 1 while all syncs are slow. They are fast for the move back, to save time."""
+
+    ms: int = 500
+
+    def inject(self, stage: Stage) -> None:
+        leader, term = stage.cluster.leader_and_term()
+        target = stage.cluster.nodes[1].member_id()
+
+        def has_begun() -> bool:
+            leader.attempt(lambda client: client.move_leader(target), 10)
+            return stage.cluster.highest_term() > term
+
+        for node in stage.cluster.nodes:
+            node.slow_syncs().delay(self.ms)
+        stage.wait_writes(1, "with slow syncs")
+        stage.strikes += stage.wait(has_begun)
+        stage.wait_writes(1, "after the move", PATIENCE_SECONDS)
+
+    def heal(self, stage: Stage) -> None:
+        for node in stage.cluster.nodes:
+            node.slow_syncs().delay(0)
+
+
+@dataclass
 class ResetLink(Fault):
     """All connections between the leader and a follower are reset, as by a firewall that restarts."""
 

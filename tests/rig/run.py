@@ -157,7 +157,7 @@ def _counts(strikes: list[_Strike], clients: Clients) -> Iterator[dict[str, Coun
         clients.write_times(),
     )
     for strike, since, until in zip(strikes, bounds, bounds[1:], strict=False):
-        pause = longest_pause(writes, strike.began, strike.ended)
+        pause = longest_pause(writes, strike.began, strike.ended) if clients.are_any else 0
         counts = clients.counts(since, until, is_last=strike is strikes[-1])
         yield counts | strike.counts | {"cluster": Counts(elections=strike.elections, pause=pause)}
 

@@ -1,4 +1,4 @@
-"""The table of `make compare`: every event under every condition."""
+"""The table of `make compare`: every event under every condition, and single cells for what those miss."""
 
 from __future__ import annotations
 
@@ -6,10 +6,20 @@ import random
 from dataclasses import replace
 
 from tests.rig.clients import Caller, callers
-from tests.rig.conditions import CONDITIONS
-from tests.rig.events import JoinLearner, KillLeader, LoseMember, PowerLoss, ResetLink, SaveSnapshot
+from tests.rig.conditions import CONDITIONS, GrownStore, MemoryLimit, SlowSyncs
+from tests.rig.events import (
+    JoinLearner,
+    KillLeader,
+    LoseMember,
+    MoveLeader,
+    PowerLoss,
+    ResetLink,
+    RestartAll,
+    SaveSnapshot,
+)
 from tests.rig.judge import Judge
 from tests.rig.run import Scenario
+from tests.rig.shortages import FillVolume, FreezeWatchers
 from tests.rig.stories import LargeValue
 
 JUDGE = Judge(
@@ -54,6 +64,33 @@ CELLS = {
 CELLS["large-value/thin-link"] = replace(
     CELLS["large-value/thin-link"], clients=callers(_WORKLOAD, one=(2,), all=(0, 2))
 )
+# No lease outlasts a restart of all members, and the calls wait for its end.
+_WATCHERS = callers(Caller(deadline=30, leases=0, needs_leader=True), one=(1,), all=(0, 1, 2))
+CELLS |= {
+    "all-restarted/healthy": Scenario(
+        RestartAll(),
+        clients=tuple(each for each in _WATCHERS if each.protocol == "clientv3"),
+        strikes=2,
+        hit=(0, 1, 2),
+    ),
+    "leader-moved/slow-syncs": Scenario(
+        MoveLeader(ms=500),
+        (SlowSyncs(ms=0),),
+        callers(_WORKLOAD, one=(2,), all=(0, 1, 2)),
+        strikes=4,
+        hit=(0, 1),
+    ),
+    # The leases outlast the member's restart, but not its replay.
+    "power-loss/long-log": Scenario(
+        PowerLoss(number=2),
+        (GrownStore(keys=500_000, value_bytes=1),),
+        callers(replace(_WORKLOAD, ttl=7), one=(2,)),
+        strikes=2,
+        hit=(2,),
+    ),
+    "watchers-frozen/small-member": Scenario(FreezeWatchers(), (MemoryLimit(mib=512),), members=1),
+    "volume-filled/small-volume": Scenario(FillVolume(mib=400), members=1),
+}
 
 
 def matching(words: list[str]) -> list[str]:

@@ -9,12 +9,15 @@ import (
 )
 
 // grpcClient is clientv3 with its default retries and load balancing.
-type grpcClient struct{ *clientv3.Client }
+type grpcClient struct {
+	*clientv3.Client
+	needsLeader bool
+}
 
-func newGRPCClient(endpoints []string) grpcClient {
+func newGRPCClient(s spec, endpoints []string) grpcClient {
 	c, err := clientv3.New(clientv3.Config{Endpoints: endpoints, DialTimeout: setupTimeout})
 	must(err)
-	return grpcClient{c}
+	return grpcClient{c, s.NeedsLeader}
 }
 
 func (c grpcClient) put(ctx context.Context, key, value string) error {
@@ -42,7 +45,11 @@ func (c grpcClient) lease(ctx context.Context, key string, ttl int) (func() erro
 }
 
 func (c grpcClient) watch(key string) error {
-	responses := c.Watch(context.Background(), key, clientv3.WithCreatedNotify())
+	ctx := context.Background()
+	if c.needsLeader {
+		ctx = clientv3.WithRequireLeader(ctx)
+	}
+	responses := c.Watch(ctx, key, clientv3.WithCreatedNotify())
 	if first := <-responses; !first.Created {
 		return fmt.Errorf("the watch was not created: %v", first.Err())
 	}

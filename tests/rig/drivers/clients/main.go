@@ -31,6 +31,7 @@ type spec struct {
 	Name, Protocol     string
 	TTL, Leases        int
 	Replaces           bool
+	NeedsLeader        bool `json:"needs_leader"`
 	Interval, Deadline float64
 }
 

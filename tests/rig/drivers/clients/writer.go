@@ -25,7 +25,7 @@ func write(s spec, endpoints []string) {
 		// Patroni calls rarely. If these shared an endpoint, a timeout of one of the frequent calls would move all three.
 		c, holder, watcher = newJSONClient(s, endpoints), newJSONClient(s, endpoints), newJSONClient(s, endpoints)
 	} else {
-		c = newGRPCClient(endpoints)
+		c = newGRPCClient(s, endpoints)
 		holder, watcher = c, c
 	}
 	must(watcher.watch("quiet"))
