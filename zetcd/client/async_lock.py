@@ -114,7 +114,7 @@ class AsyncLeaseSession:
         await asyncio.wait(tasks)
 
     async def _renew(self) -> None:
-        pause = self.ttl * RENEW_SHARE
+        pause = self._clock.first_pause(self.ttl)
         patience = max(self.ttl * RENEW_SHARE, 0.1)
         while not self._clock.is_lost:
             await asyncio.sleep(pause)

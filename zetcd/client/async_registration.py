@@ -141,7 +141,7 @@ class AsyncRegistration:
         self._report("lost", self._on_lost)
 
     async def _renew_until_lost(self) -> None:
-        pause = self._ttl * RENEW_SHARE
+        pause = self._clock.first_pause(self._ttl)
         while self.is_registered:
             await self._background.pause(pause)
             if not self._should_run():

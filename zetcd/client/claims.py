@@ -21,6 +21,7 @@ from zetcd.client.caller import Caller
 from zetcd.client.fence import Fence
 from zetcd.client.forks import OwnerProcess
 from zetcd.client.log import logger, warn_visibly
+from zetcd.client.options import RENEW_SHARE
 from zetcd.client.recipe import Contender, Ownership, Step, StepResult
 from zetcd.client.txn import create_revision
 from zetcd.common.scalars import LeaseID, Revision
@@ -65,6 +66,10 @@ class LeaseClock:
     def seconds_left(self) -> float:
         """How long the lease remains valid without another renewal."""
         return 0.0 if self.is_lost else self._expiry - time.monotonic()
+
+    def first_pause(self, ttl: int) -> float:
+        """Return the pause before the first renewal. The grant has used some of the TTL, and much on a slow disk."""
+        return max(0.0, self.seconds_left - ttl * (1 - RENEW_SHARE))
 
     def renewed(self, expiry: float) -> None:
         """Extend the lease to ``expiry``, unless it has already been lost."""

@@ -1,5 +1,6 @@
 from __future__ import annotations
 
+import time
 from collections.abc import Generator
 
 import pytest
@@ -256,3 +257,10 @@ def test_a_waiter_tests_a_silent_member_with_a_read_and_keeps_waiting_if_that_fa
     steps.send(found(kv(b"job/a", 5)))
     assert any(isinstance(steps.send(None), RangeRequest) for _ in range(100))
     assert isinstance(steps.throw(NoLeader()), NextResponse)
+
+
+@pytest.mark.parametrize(("seconds_left", "pause"), [(300, 100), (250, 50), (150, 0)])
+def test_a_slow_grant_brings_the_first_renewal_forward(seconds_left, pause):
+    assert LeaseClock(time.monotonic() + seconds_left).first_pause(300) == pytest.approx(
+        pause, abs=20
+    )
