@@ -8,64 +8,45 @@ from pathlib import Path
 
 import grpc
 
-from bench.peers.build import build_program
-from bench.systems.member import MemberProcess, founder_flags
-from bench.systems.network import Machine
 from tests.certificates import Authority
 from tests.differential.peer import Peer
 from tests.integration.cluster import Cluster, wait_until
-from tests.ports import free_ports
 from tests.rig.faults import equipment
 from tests.rig.node import Node
 from tests.rig.surroundings import Site
+from tests.rig.systems import TREE, System, etcd
 from zetcd.gateway.etcd.proto import rpc_pb2 as pb
 
-NAME = "node0"
-
 
 @contextlib.contextmanager
-def started_etcd(
+def _started(
     directory: Path,
-    machine: Machine | None = None,
-    authority: Authority | None = None,
-    ports: list[int] | None = None,
+    system: System,
+    equip: Callable[[Node], None] | None,
+    authority: Authority | None,
 ) -> Iterator[str]:
-    """Start etcd and yield its address once it is serving. Use TLS if ``authority`` is given."""
-    program = build_program("etcd")
-    client, peer = ports or free_ports(2)
-    host = machine.address if machine else "127.0.0.1"
-    target, peer_url = f"{host}:{client}", f"http://127.0.0.1:{peer}"
-    client_url = f"{'https' if authority else 'http'}://{target}"
-    issued = authority.issue("etcd", addresses=(host,)) if authority else None
-    directory.mkdir(parents=True, exist_ok=True)
-    command = [
-        *(machine.prefix if machine else ()),
-        *(program, "--data-dir", directory / "data"),
-        *founder_flags(NAME, {NAME: peer_url}, client_url),
-        *(("--cert-file", issued.certificate, "--key-file", issued.key) if issued else ()),
-        # The test only compares responses, so durability does not matter.
-        *("--unsafe-no-fsync", "--log-level", "warn"),
-    ]
-    with MemberProcess(command, directory / "log"):
-        _wait_serving(target, authority)
-        yield target
-
-
-@contextlib.contextmanager
-def _started_zetcd(
-    directory: Path, equip: Callable[[Node], None], authority: Authority | None
-) -> Iterator[str]:
-    cluster = Cluster(directory, size=1, equip=equip)
+    """Start a member and yield its address once it is serving. Use TLS if ``authority`` is given."""
+    cluster = Cluster(directory, size=1, system=system, equip=equip)
     (node,) = cluster.nodes
     if authority is not None:
-        issued = authority.issue("zetcd", addresses=(node.host,))
+        issued = authority.issue(system.name, addresses=(node.host,))
         node.client_scheme = "https"
         files = f'cert-file = "{issued.certificate}"\nkey-file = "{issued.key}"\n'
         node.write_config(cluster.initial_cluster, f"[client-transport-security]\n{files}")
-    with cluster:
-        target = f"{node.host}:{node.client_port}"
+    target = f"{node.host}:{node.client_port}"
+    with contextlib.closing(node):
+        node.start()
         _wait_serving(target, authority)
         yield target
+
+
+def started_etcd(
+    directory: Path,
+    equip: Callable[[Node], None] | None = None,
+    authority: Authority | None = None,
+) -> contextlib.AbstractContextManager[str]:
+    # The tests only compare responses, so durability does not matter.
+    return _started(directory, etcd("--unsafe-no-fsync", "--log-level=warn"), equip, authority)
 
 
 def _peer(name: str, target: str, authority: Authority | None) -> Peer:
@@ -90,11 +71,15 @@ def _serves(peer: Peer) -> bool:
 @contextlib.contextmanager
 def both(directory: Path, site: Site | None = None) -> Iterator[tuple[Peer, Peer]]:
     """Start an empty zetcd and an empty etcd, and yield a client for each."""
+
+    def place(node: Node) -> None:
+        node.place(site.network.machine())
+
     authority = Authority(directory / "certificates") if site and site.surroundings.tls else None
     with (
         equipment([site] if site else []) as equip,
-        started_etcd(directory / "etcd", site and site.network.machine(), authority) as target,
-        _started_zetcd(directory / "zetcd", equip, authority) as own,
+        started_etcd(directory / "etcd", place if site else None, authority) as target,
+        _started(directory / "zetcd", TREE, equip, authority) as own,
     ):
         peers = (_peer("zetcd", own, authority), _peer("etcd", target, authority))
         try:

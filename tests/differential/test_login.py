@@ -3,14 +3,14 @@
 from __future__ import annotations
 
 import asyncio
-import subprocess
 from collections.abc import Iterator
 from pathlib import Path
 
 import pytest
 
 from bench.peers.build import BuildUnavailable, build_program
-from tests.differential.servers import NAME, started_etcd
+from tests.differential.servers import started_etcd
+from tests.integration.snapshot_files import make_member
 from tests.ports import free_ports
 from zetcd.client import AsyncClient, Client, prefix_end
 from zetcd.errors import AuthFailed, InvalidAuthToken, PermissionDenied, UserEmpty
@@ -111,12 +111,9 @@ def test_what_is_asked_about_users_and_roles(url: str) -> None:
 
 
 def test_a_client_with_a_password_reconnects_after_a_restore(url, tmp_path):
-    def restored(directory):
-        peer = f"http://127.0.0.1:{ports[1]}"
-        command = [build_program("etcdutl"), "snapshot", "restore", snapshot, "--name", NAME]
-        command += ["--initial-cluster", f"{NAME}={peer}", "--initial-advertise-peer-urls", peer]
-        subprocess.run([*command, "--data-dir", directory / "data"], check=True)
-        return started_etcd(directory, ports=ports)
+    def restore(node):
+        node.client_port, node.peer_port = ports
+        make_member(node, "snapshot", "restore", snapshot, program=build_program("etcdutl"))
 
     snapshot, ports = tmp_path / "snapshot.db", free_ports(2)
     with Client(url, user="root", password="pw", timeout=30) as root:
@@ -124,10 +121,10 @@ def test_a_client_with_a_password_reconnects_after_a_restore(url, tmp_path):
         with snapshot.open("wb") as file:
             root.save_snapshot(file.write)
     with Client(f"http://127.0.0.1:{ports[0]}", user="al", password="secret", timeout=30) as al:
-        with restored(tmp_path / "first"):
+        with started_etcd(tmp_path / "first", restore):
             # The next token names a log index that the second cluster does not reach.
             for _ in range(50):
                 al.put(b"/r/1", b"later")
             al.authenticate("al", "secret")
-        with restored(tmp_path / "second"):
+        with started_etcd(tmp_path / "second", restore):
             assert al.get(b"/r/1").kvs[0].value == b"saved"

@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import subprocess
 import sys
+from functools import partial
 from pathlib import Path
 
 from tests.integration.cluster import PATIENCE_SECONDS, Node
@@ -26,9 +27,9 @@ def zetcdutl(*arguments: str | Path) -> str:
     return output_of(sys.executable, "-m", "zetcd.commands.zetcdutl.main", *arguments)
 
 
-def make_member(node: Node, *source: str | Path) -> None:
-    """Create the data directory for a new single-member cluster from ``source``."""
-    zetcdutl(
+def make_member(node: Node, *source: str | Path, program: Path | None = None) -> None:
+    """Create the data directory for a new single-member cluster from ``source``, by default with zetcdutl."""
+    (partial(output_of, program) if program else zetcdutl)(
         *source, "--data-dir", node.data_dir, "--name", node.name,
         "--initial-cluster", f"{node.name}={node.peer_url}",
         "--initial-advertise-peer-urls", node.peer_url,

@@ -5,21 +5,18 @@ from __future__ import annotations
 import json
 import os
 import shutil
-import signal
 import subprocess
-from collections.abc import Iterator
-from contextlib import contextmanager
+from contextlib import closing
 from pathlib import Path
 from typing import Final
 
 import pytest
 
 from bench.peers.build import BuildUnavailable, build_program
-from bench.systems.member import MemberProcess, founder_flags
 from tests.integration.cluster import PATIENCE_SECONDS, Cluster, Node, wait_until
 from tests.integration.joining import join, new_node
 from tests.integration.snapshot_files import auth_buckets, make_member, output_of, zetcdutl
-from tests.ports import free_ports
+from tests.rig import systems
 from zetcd.client import Client
 
 pytestmark = [pytest.mark.integration, pytest.mark.timeout(1800)]
@@ -32,41 +29,6 @@ def programs() -> dict[str, Path]:
         return {name: build_program(name) for name in ("etcd", "etcdutl", "etcdctl")}
     except BuildUnavailable as error:
         pytest.skip(str(error))
-
-
-class Etcd:
-    """A real single-member etcd cluster."""
-
-    def __init__(self, programs: dict[str, Path], directory: Path, *flags: str) -> None:
-        """Prepare etcd without starting it. ``flags`` are passed to etcdctl for the health check."""
-        self.programs = programs
-        self.directory = directory
-        self.flags = flags
-        self.client_port, self.peer_port = free_ports(2)
-
-    @contextmanager
-    def running(self) -> Iterator[Etcd]:
-        client = f"http://127.0.0.1:{self.client_port}"
-        peer = f"http://127.0.0.1:{self.peer_port}"
-        flags = [*founder_flags("default", {"default": peer}, client), "--log-level", "error"]
-        with MemberProcess([self.programs["etcd"], "--data-dir", self.directory, *flags]) as etcd:
-            wait_until(self.is_serving, "etcd serves", 2 * PATIENCE_SECONDS)
-            yield self
-            etcd.end(signal.SIGTERM, PATIENCE_SECONDS)
-
-    def restore(self, file: Path) -> None:
-        """Initialize the data directory from a snapshot file."""
-        peer = f"http://127.0.0.1:{self.peer_port}"
-        output_of(
-            self.programs["etcdutl"], "snapshot", "restore", file, "--data-dir", self.directory,
-            "--initial-cluster", f"default={peer}", "--initial-advertise-peer-urls", peer,
-        )  # fmt: skip
-
-    def is_serving(self) -> bool:
-        endpoint = f"127.0.0.1:{self.client_port}"
-        command = [self.programs["etcdctl"], "--endpoints", endpoint, *self.flags]
-        done = subprocess.run([*command, "endpoint", "health"], capture_output=True, check=False)
-        return done.returncode == 0
 
 
 def everything(programs: dict[str, Path], port: int, revision: int = 0) -> list[object]:
@@ -118,9 +80,10 @@ def test_there_and_back_again(programs: dict[str, Path], tmp_path: Path) -> None
         output_of(programs["etcdutl"], "snapshot", "status", looked_at, "-w", "json")
     ) == (json.loads(ours))
     hashed = json.loads(zetcdutl("hashkv", first, "-w", "json"))
-    etcd = Etcd(programs, tmp_path / "etcd")
-    etcd.restore(first)
-    with etcd.running():
+    cluster = Cluster(tmp_path / "etcd", size=1, system=systems.etcd())
+    [etcd] = cluster.nodes
+    make_member(etcd, "snapshot", "restore", first, program=programs["etcdutl"])
+    with cluster:
         # Get the hash from the etcd server, because etcdutl's hashkv command panics if a key has a lease.
         shown = json.loads(etcdctl(programs, etcd.client_port, "endpoint", "hashkv", "-w", "json"))
         assert shown[0]["HashKV"]["hash"] == hashed["hash"]
@@ -133,11 +96,12 @@ def test_there_and_back_again(programs: dict[str, Path], tmp_path: Path) -> None
         etcdctl(programs, etcd.client_port, "put", "written/by/etcd", "1")
         after = everything(programs, etcd.client_port)
         etcdctl(programs, etcd.client_port, "snapshot", "save", second)
+        etcd.stop()
 
     # Migrate back to zetcd, once from etcd's snapshot and once from its data directory.
     for source in (
         ("snapshot", "restore", second),
-        ("import", etcd.directory),
+        ("import", etcd.data_dir),
     ):
         cluster = Cluster(tmp_path / source[0], size=1)
         node = cluster.nodes[0]
@@ -219,7 +183,8 @@ def test_users_roles_and_passwords_there_and_back_again(
     programs: dict[str, Path], tmp_path: Path
 ) -> None:
     first, second = tmp_path / "from-etcd.db", tmp_path / "from-zetcd.db"
-    with Etcd(programs, tmp_path / "old").running() as old:
+    with Cluster(tmp_path / "old", size=1, system=systems.etcd()) as cluster:
+        [old] = cluster.nodes
         for line in USERS.strip().splitlines():
             etcdctl(programs, old.client_port, *line.split())
         before = answers(programs, old.client_port)
@@ -238,10 +203,11 @@ def test_users_roles_and_passwords_there_and_back_again(
     zetcdutl("export", second, "--data-dir", node.data_dir)
     assert auth_buckets(second) == auth_buckets(first)
 
-    new = Etcd(programs, tmp_path / "new", ROOT)
-    new.restore(second)
-    with new.running():
-        assert answers(programs, new.client_port) == before
+    [new] = Cluster(tmp_path / "new", size=1, system=systems.etcd()).nodes
+    make_member(new, "snapshot", "restore", second, program=programs["etcdutl"])
+    with closing(new):
+        new.start()
+        wait_until(lambda: answers(programs, new.client_port) == before, "etcd says the same")
 
 
 def test_three_members_restore_one_file_and_form_a_cluster(tmp_path: Path) -> None:

@@ -146,25 +146,30 @@ def _reset(caller: Node, callee: Node) -> int:
 
 @dataclass
 class PowerLoss(Fault):
-    """The last member loses its memory and its unflushed writes while it follows, and then returns."""
+    """The last member, as "leader" or "follower", or "all" members lose their memory and their unflushed writes."""
 
-    number: int = 2
+    role: str = "follower"
 
     def missing(self) -> str:
         return device_missing()
 
     def equip(self, node: Node) -> None:
-        if node.number == self.number:
+        if self.role == "all" or node.number == 2:
             node.mount()
 
     def inject(self, stage: Stage) -> None:
-        victim = stage.cluster.nodes[self.number]
-        if stage.cluster.leader() is victim:
-            stage.cluster.move_leader(stage.cluster.nodes[0])
-        lose_power((victim, victim.device))
-        stage.wait_writes(1, "without the member")
-        victim.start_serving()
+        first, *_, last = victims = stage.cluster.nodes
+        if self.role != "all":
+            victims = [last]
+            stage.cluster.move_leader(last if self.role == "leader" else first)
+        lose_power(*((node, node.device) for node in victims))
+        stage.forgetful.update(node.name for node in victims)
         stage.strikes += 1
+        if stage.cluster.running:
+            stage.wait_writes(1, f"without the {self.role}")
+
+    def heal(self, stage: Stage) -> None:
+        stage.cluster.start_missing()
 
 
 @dataclass

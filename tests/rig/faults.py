@@ -38,6 +38,8 @@ class Stage:
     complaints: list[str] = field(default_factory=list)
     #: Measurements to show in the summary table.
     notes: list[str] = field(default_factory=list)
+    #: Members whose machine lost power, and which may therefore serve older state than before.
+    forgetful: set[str] = field(default_factory=set)
     #: What the event has cost the clients that it brought itself.
     costs: dict[str, Counts] = field(default_factory=dict)
 

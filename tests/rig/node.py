@@ -132,7 +132,7 @@ class Node:
         return self.process is None or self.process.poll() is not None
 
     def write_config(self, initial_cluster: str = "", extra: str = "") -> None:
-        """Write the configuration. etcd receives its lines as flags, so ``extra`` may then contain no sections."""
+        """Write the configuration. etcd receives its top-level lines and the clients' certificates as flags."""
         self.directory.mkdir(parents=True, exist_ok=True)
         own = self.parameters + ("allow-clear-native-clients = true\n" if self.machine else "")
         if self.proxy_host:

@@ -31,27 +31,30 @@ class System:
     zetcd: tuple[str, ...] = (sys.executable, "-m", "zetcd")
     #: The path of etcd, if that is the system.
     etcd: str = ""
+    #: More flags for etcd, which override those from the configuration.
+    flags: tuple[str, ...] = ()
 
     def command(self, config: Path) -> list[str]:
         """Return the command that runs a member with this configuration file."""
         if not self.etcd:
             return [*self.zetcd, "supervise", str(config)]
+        settings = tomllib.loads(config.read_text())
         flags = {
             name: ",".join(value) if isinstance(value, list) else value
-            for name, value in tomllib.loads(config.read_text()).items()
+            for name, value in (settings | settings.get("client-transport-security", {})).items()
             if name not in _NATIVE_SETTINGS and not isinstance(value, dict)
         }
         flags.setdefault("advertise-client-urls", flags["listen-client-urls"])
         flags.setdefault("initial-advertise-peer-urls", flags["listen-peer-urls"])
-        return [self.etcd, *(f"--{name}={value}" for name, value in flags.items())]
+        return [self.etcd, *(f"--{name}={value}" for name, value in flags.items()), *self.flags]
 
 
 #: The build of zetcd that the tests themselves import.
 TREE = System("tree")
 
 
-def etcd() -> System:
-    return System("etcd", etcd=str(build_program("etcd")))
+def etcd(*flags: str) -> System:
+    return System("etcd", etcd=str(build_program("etcd")), flags=flags)
 
 
 def release_missing(name: str) -> str:

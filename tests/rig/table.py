@@ -43,7 +43,7 @@ EVENTS = {
     "leader-frozen": (LoseMember("frozen"), 5, 0),
     "leader-stopped": (LoseMember("stopped"), 3, 0),
     "link-reset": (ResetLink(), 5, 0),
-    "power-loss": (PowerLoss(number=2), 3, 2),
+    "power-loss": (PowerLoss(), 3, 2),
     "learner-joins": (JoinLearner(), 2, 0),
     "snapshot-saved": (SaveSnapshot(), 3, 0),
     "large-value": (LargeValue(), 2, 1),
@@ -82,7 +82,7 @@ CELLS |= {
     ),
     # The leases outlast the member's restart, but not its replay.
     "power-loss/long-log": Scenario(
-        PowerLoss(number=2),
+        PowerLoss(),
         (GrownStore(keys=500_000, value_bytes=1),),
         callers(replace(_WORKLOAD, ttl=7), one=(2,)),
         strikes=2,

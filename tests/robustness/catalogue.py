@@ -7,10 +7,10 @@ from collections.abc import Callable
 from functools import partial
 from typing import Final
 
-from tests.rig.events import LoseMember, ResetLink
+from tests.rig.events import WAYS, LoseMember, PowerLoss, ResetLink, RestartAll
 from tests.robustness.faults.clock import ClockJump
 from tests.robustness.faults.crowds import MassExpiry, WatchFlood
-from tests.robustness.faults.devices import TROUBLES, DeviceTrouble, Incident, PowerLoss
+from tests.robustness.faults.devices import DEVICE_SEGMENTS, TROUBLES, DeviceTrouble, Incident
 from tests.robustness.faults.disk import DiskFull, FailingDisk, SlowDisk
 from tests.robustness.faults.fault import Event, Fault
 from tests.robustness.faults.interrupted_work import (
@@ -21,10 +21,10 @@ from tests.robustness.faults.interrupted_work import (
     SnapshotTransfer,
     StoreRepair,
 )
-from tests.robustness.faults.leader_loss import WAYS, MixedLeaders, MixedResets
+from tests.robustness.faults.leader_loss import MixedLeaders, MixedResets
 from tests.robustness.faults.log_files import FlippedBits, FlippedStoreBits, LostSectors, TornTail
 from tests.robustness.faults.network import BadNetwork, Flapping, Partition
-from tests.robustness.faults.processes import KillActor, KillAll, StopActor, StopReader
+from tests.robustness.faults.processes import KillActor, StopActor, StopReader
 from tests.robustness.faults.shortages import RESOURCES, WORKS, Shortage
 from tests.robustness.faults.snapshots import Blackhole, HurtStream
 from tests.robustness.faults.stores import EmptyDisk, LongReplay, RebuiltStore, ReturningDisk
@@ -40,11 +40,20 @@ def _kill_member(role: str) -> Fault:
     return Event(2, f"kill -9 the {role}", LoseMember("killed", role))
 
 
+def _kill_all() -> Fault:
+    return Event(2, "kill -9 all members", RestartAll(seconds=0))
+
+
+def power_loss(role: str, extra: str = "") -> Fault:
+    who = "all members" if role == "all" else f"the {role}"
+    return Event(12, f"power loss of {who}", PowerLoss(role), extra + DEVICE_SEGMENTS)
+
+
 def _processes() -> list[FaultFactory]:
     return [
         *(partial(KillActor, actor, role) for actor in ACTORS for role in ROLES),
         *(partial(_kill_member, role) for role in ROLES),
-        KillAll,
+        _kill_all,
         *(partial(StopActor, a, "leader", s) for s in (0.3, 1.5, 3.0, 10.0) for a in ACTORS),
         *(partial(StopActor, actor, "follower", 1.5) for actor in ACTORS),
         lambda: Event(3, "SIGSTOP the leader", LoseMember("frozen")),
@@ -92,8 +101,7 @@ def _disks() -> list[FaultFactory]:
         for d in (50, 300, 2000)
         if (r, d) != ("all", 2000)
     ]
-    found += [lambda w=w: PowerLoss(w) for w in ("leader", "follower", "all")]  # type: ignore[misc]
-    return found
+    return found + [partial(power_loss, role) for role in (*ROLES, "all")]
 
 
 def _devices() -> list[FaultFactory]:
@@ -150,7 +158,7 @@ def _leaders() -> list[FaultFactory]:
         MixedLeaders,
         MixedResets,
         *(partial(CatchUp, way, sync_ms=100 if way == "stopped" else 0) for way in WAYS),
-        *(partial(SnapshotTransfer, way, has_tls=way == "paused") for way in WAYS),
+        *(partial(SnapshotTransfer, way, has_tls=way == "frozen") for way in WAYS),
         *(partial(LearnerJoin, way) for way in WAYS),
         *(partial(StoreRepair, way) for way in WAYS),
         partial(LogRepair, "killed", size=5),
@@ -172,7 +180,7 @@ def all_faults() -> list[FaultFactory]:
 SHORT: Final[tuple[FaultFactory, ...]] = (
     lambda: KillActor("apply-0", "leader"),
     lambda: _kill_member("leader"),
-    KillAll,
+    _kill_all,
     lambda: StopActor("raft-0", "leader", 3.0),
     lambda: StopReader("gateway-0"),
     lambda: Partition("leader alone"),
@@ -181,7 +189,7 @@ SHORT: Final[tuple[FaultFactory, ...]] = (
     lambda: DiskFull("log", "follower"),
     lambda: FailingDisk("wal-0", "fdatasync", "leader", 5),
     lambda: SlowDisk("leader", 300),
-    lambda: PowerLoss("all"),
+    lambda: power_loss("all"),
     TornTail,
     LostSectors,
     FlippedBits,

@@ -115,7 +115,7 @@ class SecureLoad(LockingLoad):
     """A workload that uses certificates and a password, with one lock contender per member."""
 
     def __init__(self, etcd, seed):
-        super().__init__({each.name: each.url for each in etcd.members}, seed)
+        super().__init__({each.name: each.client_url for each in etcd.members}, seed)
         self._etcd = etcd
 
     def _options(self, endpoints, seconds):

@@ -6,7 +6,7 @@ from pathlib import Path
 
 import pytest
 
-from tests.robustness.faults.devices import PowerLoss
+from tests.robustness.catalogue import power_loss
 from tests.robustness.faults.fault import Fault, Stage
 from tests.robustness.round import Verdict, run_round
 
@@ -29,12 +29,6 @@ class _Missing(_Nothing):
         return "a time machine"
 
 
-class _PowerLossWithoutSync(PowerLoss):
-    """A power loss in a cluster that acknowledges writes without syncing them to disk."""
-
-    extra = f"unsafe-no-fsync = true\n{PowerLoss.extra}"
-
-
 def test_a_round_in_which_nothing_happens_is_void(tmp_path: Path) -> None:
     report = run_round(_Nothing(), 1, tmp_path)
     if report.verdict is Verdict.NOT_AVAILABLE:
@@ -49,7 +43,7 @@ def test_a_fault_that_this_machine_cannot_make_is_not_available(tmp_path: Path) 
 
 
 def test_a_cluster_that_does_not_sync_its_log_fails_when_the_power_goes(tmp_path: Path) -> None:
-    report = run_round(_PowerLossWithoutSync("all"), 1, tmp_path)
+    report = run_round(power_loss("all", "unsafe-no-fsync = true\n"), 1, tmp_path)
     if report.verdict is Verdict.NOT_AVAILABLE:
         pytest.skip(f"not available: {report.reason}")
     assert report.verdict is Verdict.FAILED

@@ -12,16 +12,17 @@ from __future__ import annotations
 import os
 import signal
 import sys
+from dataclasses import replace
 from pathlib import Path
 
 import pytest
 
 from bench.peers.build import PROGRAMS, BuildUnavailable, build_program
-from bench.systems.member import MemberProcess, founder_flags
+from bench.systems.member import MemberProcess
 from tests.certificates import Authority
-from tests.integration.cluster import PATIENCE_SECONDS, Cluster, wait_until
+from tests.integration.cluster import PATIENCE_SECONDS, Cluster, Node, wait_until
 from tests.logs import whole_lines
-from tests.ports import free_ports
+from tests.rig.systems import System
 from zetcd.client import Client, ClientOptions
 from zetcd.client.web import TlsOptions
 from zetcd.commands.zetcdutl.main import run as zetcdutl
@@ -81,29 +82,28 @@ class Process:
         return whole_lines(self.log_path)
 
 
-class EtcdMember(Process):
+class EtcdMember(Node):
     """An etcd member that advertises `client_port`, but listens on `hidden_port` when behind a standby."""
 
-    host = "127.0.0.1"
+    is_hidden = False
 
-    def __init__(self, etcd, name):
-        super().__init__(etcd.directory / f"{name}.log")
-        self.etcd, self.name = etcd, name
-        self.client_port, self.hidden_port, self.peer_port = free_ports(3)
-        self.url = f"{etcd.scheme}://127.0.0.1:{self.client_port}"
-        self.hidden_url = f"{etcd.scheme}://127.0.0.1:{self.hidden_port}"
-        self.peer_url = f"http://127.0.0.1:{self.peer_port}"
-        self.data_dir = etcd.directory / self.name
-        self.is_hidden = False
+    @property
+    def hidden_port(self):
+        return self.native_port
 
-    def start(self):
-        peer_urls = {each.name: each.peer_url for each in self.etcd.members}
-        listen_url = self.hidden_url if self.is_hidden else self.url
-        self.run(
-            *(etcd_program(), "--data-dir", self.data_dir),
-            *founder_flags(self.name, peer_urls, self.url, listen_url=listen_url),
-            *("--bcrypt-cost", "4", "--log-level", "warn", *self.etcd.flags),
-        )
+    @property
+    def hidden_url(self):
+        return f"{self.client_scheme}://{self.host}:{self.hidden_port}"
+
+    def hide(self):
+        self.kill()
+        flags = (*self.system.flags, f"--listen-client-urls={self.hidden_url}")
+        self.is_hidden, self.system = True, replace(self.system, flags=flags)
+        self.start()
+
+
+class _EtcdCluster(Cluster):
+    node_type = EtcdMember
 
 
 class Origin:
@@ -166,13 +166,17 @@ class Etcd(Origin):
     """
 
     def __init__(self, directory: Path, size=1, *, is_secure=False, flags=()):
-        self.directory, self.is_secure, self.flags = directory, is_secure, list(flags)
+        self.directory, self.is_secure = directory, is_secure
         self.scheme = "https" if is_secure else "http"
-        self.members = [EtcdMember(self, f"etcd{each}") for each in range(size)]
-        urls = tuple(each.url for each in self.members)
-        self.options = SourceOptions(urls)
-        if is_secure:
-            self.options = SourceOptions(urls, self._certify(), "root", PASSWORD)
+        login = (self._certify(), "root", PASSWORD) if is_secure else ()
+        flags = ("--bcrypt-cost=4", "--log-level=warn", *flags)
+        system = System("etcd", etcd=str(etcd_program()), flags=flags)
+        self.members = _EtcdCluster(directory, size, system=system, equip=self._equip).nodes
+        self.options = SourceOptions(tuple(each.client_url for each in self.members), *login)
+
+    def _equip(self, member):
+        member.name = f"etcd{member.number}"
+        member.client_scheme, member.settings = self.scheme, self.tls_settings
 
     def _certify(self):
         self.authority = Authority(self.directory / "certificates")
@@ -183,7 +187,6 @@ class Etcd(Origin):
             "key-file": server.key,
             "trusted-ca-file": self.authority.file,
         }
-        self.flags += [*(f"--{key}={path}" for key, path in files.items()), "--client-cert-auth"]
         self.tls_settings = "[client-transport-security]\nclient-cert-auth = true\n" + "".join(
             f'{key} = "{path}"\n' for key, path in files.items()
         )
@@ -218,14 +221,14 @@ class Etcd(Origin):
 
     def kill(self):
         for member in self.members:
-            member.kill()
+            member.close()
 
     def wait_serving(self, member):
-        url = member.hidden_url if member.is_hidden else member.url
+        url = member.hidden_url if member.is_hidden else member.client_url
         options = SourceOptions((url,), self.options.tls, self.options.user, self.options.password)
 
         def serves():
-            assert member.process.poll() is None, member.log()
+            member.assert_running()
             with SourceClient(options) as source:
                 try:
                     return bool(
@@ -370,13 +373,11 @@ class Standby(Cluster):
 
 
 def _put_in_front(node, member):
-    member.kill()
-    member.is_hidden = True
-    member.start()
+    member.hide()
     text = node.config_path.read_text()
     text = text.replace(f':{node.client_port}"', f':{member.client_port}"')
     text += f'\n[standby]\npass-to = "127.0.0.1:{member.hidden_port}"\n'
-    if member.etcd.is_secure:
+    if member.client_scheme == "https":
         # The cutover check rejects a native port, because that port would not require a certificate.
         text += f'listen-urls = ["https://127.0.0.1:{node.client_port}"]\n'
         text += "[gateway]\nnative-processes = 0\n"

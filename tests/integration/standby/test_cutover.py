@@ -52,7 +52,7 @@ def test_what_is_in_the_way_of_a_cutover_from_etcd(tmp_path, monkeypatch):
         assert "No changes were made" in said
         assert "set [standby] pass-to" in said
         assert [e.startswith("Note:") for e in said.splitlines() if node.endpoint in e] == [False]
-        assert f"Clients that connect to {old.url} will bypass the standby" in said
+        assert f"Clients that connect to {old.client_url} will bypass the standby" in said
 
         standby.pass_through()
         standby.wait_following()

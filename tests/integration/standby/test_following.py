@@ -100,7 +100,7 @@ def test_the_buffer_outlasts_a_compaction_and_a_source_that_does_not_fit_is_name
             assert_equal(standby)
 
             wait_until(lambda: "\nzetcd_standby_following 1" in metrics(node), "it is reported")
-            run_again("--from", other.members[0].url)
+            run_again("--from", other.members[0].client_url)
             wait_finding(standby, "standby-wrong-source")
             wait_until(lambda: "\nzetcd_standby_following 0" in metrics(node), "that is reported")
 

@@ -1,4 +1,4 @@
-"""Makes real block devices slow down, stall, freeze, fail or lose power (fault table rows 12 and 22)."""
+"""Makes real block devices slow down, stall, freeze, fail or lose power (row 22 of the fault table)."""
 
 from __future__ import annotations
 
@@ -21,6 +21,7 @@ from tests.robustness.faults.spare_segments import (
     wait_for_spare,
 )
 
+DEVICE_SEGMENTS: Final = "[wal]\nsegment-bytes = 8388608\n"
 _WRITES_AFTER: Final = 5
 #: How long to wait for a member to exit after its device fails. A member that has nothing to write might not notice the
 #: failure.
@@ -42,47 +43,6 @@ _SPARE_TROUBLES: Final = (
 )
 _WHO: Final = ("the leader", "a follower", "two members", "all members")
 _ENDINGS: Final = ("recovery", "a kill", "a kill of wal", "EIO", "power loss", "power loss of all")
-
-
-class OnDevices(Fault):
-    """Base class for faults that put each member's data and log output on a dedicated block device."""
-
-    extra = "[wal]\nsegment-bytes = 8388608\n"
-    file_system = "ext4"
-
-    def missing(self) -> str:
-        return device_missing()
-
-    def equip(self, node: Node) -> None:
-        super().equip(node)
-        node.log_path = node.mount(self.file_system).path / "log"
-
-    def _lose_power(self, stage: Stage, nodes: Sequence[Node]) -> None:
-        lose_power(*((node, node.device) for node in nodes))
-        stage.forgetful.update(node.name for node in nodes)
-
-    def heal(self, stage: Stage) -> None:
-        for node in stage.cluster.nodes:
-            node.device.heal()
-        super().heal(stage)
-
-
-class PowerLoss(OnDevices):
-    """Simulates a power loss by discarding processes, memory and unflushed writes, then restarts the members."""
-
-    row = 12
-
-    def __init__(self, who: str) -> None:
-        self.who = who
-        self.name = f"power loss of {'all members' if who == 'all' else f'the {who}'}"
-
-    def inject(self, stage: Stage) -> None:
-        nodes = stage.victims(self.who)
-        self._lose_power(stage, nodes)
-        stage.strikes += len(nodes)
-        if self.who != "all":
-            stage.note(f"writes resumed after {stage.wait_writes(1, 'without it'):.2f} s")
-            stage.hold(0.5)
 
 
 class Incident(NamedTuple):
@@ -111,10 +71,11 @@ def draw_incident(seed: int) -> Incident:
     return Incident(trouble, rng.choice(_WHO), ending, rng.uniform(1, 6))
 
 
-class DeviceTrouble(OnDevices):
-    """Injects a series of device incidents. After each one, every member must accept writes again."""
+class DeviceTrouble(Fault):
+    """Injects incidents into the devices that hold the data and the log output. After each, all accept writes."""
 
     row = 22
+    extra = DEVICE_SEGMENTS
     slowdown = 2
 
     def __init__(
@@ -126,6 +87,22 @@ class DeviceTrouble(OnDevices):
         self.file_system = file_system
         self._incidents, self._say = incidents, say
         self.name = f"{file_system}: {incidents[0]}" if len(incidents) == 1 else file_system
+
+    def missing(self) -> str:
+        return device_missing()
+
+    def equip(self, node: Node) -> None:
+        super().equip(node)
+        node.log_path = node.mount(self.file_system).path / "log"
+
+    def _lose_power(self, stage: Stage, nodes: Sequence[Node]) -> None:
+        lose_power(*((node, node.device) for node in nodes))
+        stage.forgetful.update(node.name for node in nodes)
+
+    def heal(self, stage: Stage) -> None:
+        for node in stage.cluster.nodes:
+            node.device.heal()
+        super().heal(stage)
 
     def inject(self, stage: Stage) -> None:
         for incident in self._incidents:

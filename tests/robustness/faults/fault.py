@@ -37,8 +37,6 @@ class Stage(faults.Stage):
 
     load: Load
     bystanders: Bystanders
-    #: Members whose machine lost power, and which may therefore serve older state than before.
-    forgetful: set[str] = field(default_factory=set)
     #: The time at which each wiped member was started on an empty disk.
     emptied: dict[str, float] = field(default_factory=dict)
     #: The periods during which a store was damaged, as (member, start time, end time).
@@ -157,8 +155,8 @@ class Fault(faults.Fault):
 class Event(Fault):
     """One of the rig's events, under the workload and the checkers of a round."""
 
-    def __init__(self, row: int, name: str, event: faults.Fault) -> None:
-        self.row, self.name, self._event = row, name, event
+    def __init__(self, row: int, name: str, event: faults.Fault, extra: str = "") -> None:
+        self.row, self.name, self._event, self.extra = row, name, event, extra
 
     def parts(self) -> list[faults.Fault]:
         return [*super().parts(), self._event]

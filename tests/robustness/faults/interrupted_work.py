@@ -33,7 +33,7 @@ _MISSED_PUT_BYTES: Final = 100_000
 
 
 class InterruptedWork(Fault):
-    """Base class for faults that stop, kill or pause the leader once some work is under way."""
+    """Base class for faults that stop, kill or freeze the leader once some work is under way."""
 
     row = 24
     slowdown = 5

@@ -18,7 +18,6 @@ from tests.waiting import wait_until
 
 #: With this setting, a slow recovery shows as a long pause, and a failed call always means that it was lost.
 PATIENT_GATEWAY: Final = f'[gateway]\nrequest-timeout = "{CALL_SECONDS_MAX}s"\n'
-WAYS: Final = ("stopped", "killed", "paused")
 #: The last release that relays proposals to the leader of a later term.
 _UNBOUND_RELEASE: Final = "0.8.0"
 
@@ -53,7 +52,7 @@ class LeaderLoss:
     def strike(self, way: str) -> float:
         """Take the leader away until the witnesses accept writes again, and return how long the writes paused."""
         self._lost_at = time.monotonic()
-        with absent(self._leader, "frozen" if way == "paused" else way):
+        with absent(self._leader, way):
             self._wait_writes(self._witnesses)
             names = [each.name for each in self._witnesses]
             return self.clients.longest_pause(names, self._lost_at)
@@ -124,17 +123,17 @@ class MixedResets(_Mixed):
 
 
 class MixedLeaders(_Mixed):
-    """Kills and pauses leaders of both releases, in a cluster whose first member does not bind proposals to terms."""
+    """Kills and freezes leaders of both releases, in a cluster whose first member does not bind proposals to terms."""
 
     release = _UNBOUND_RELEASE
-    name = f"leaders of {release} and of this release are killed and paused"
+    name = f"leaders of {release} and of this release are killed and frozen"
     extra = PATIENT_GATEWAY
     has_many_checkpoints = False
 
     def inject(self, stage: Stage) -> None:
         old, first, second = stage.cluster.nodes
         assert [_is_old(each) for each in stage.cluster.nodes] == [True, False, False]
-        steps = ((first, "killed"), (old, "paused"), (second, "paused"), (old, "killed"))
+        steps = ((first, "killed"), (old, "frozen"), (second, "frozen"), (old, "killed"))
         repeated = sum(self._lose(stage, leader, way) for leader, way in steps)
         stage.expect(repeated > 0, "no write was proposed again")
 

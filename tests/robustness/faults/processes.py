@@ -1,4 +1,4 @@
-"""Faults that kill or suspend processes (rows 1 to 4 of the fault table)."""
+"""Faults that kill or suspend processes (rows 1, 3 and 4 of the fault table)."""
 
 from __future__ import annotations
 
@@ -50,17 +50,6 @@ class KillActor(Fault):
         stage.hold(0.5)
         if self.role == "follower":
             stage.expect_others_unharmed(node, began)
-
-
-class KillAll(Fault):
-    """Kills all members at once."""
-
-    row = 2
-    name = "kill -9 all members"
-
-    def inject(self, stage: Stage) -> None:
-        stage.cluster.kill_all()
-        stage.strikes += len(stage.cluster.nodes)
 
 
 class StopActor(Fault):
