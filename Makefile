@@ -217,7 +217,10 @@ lifecycle: $(DEV) $(BUILD) ## run real clusters through random operations and fa
 test-surroundings: $(DEV) $(BUILD) ## test high latency, low bandwidth, firewalls and clock skew in namespaces, as root
 	@$(FORWARD)
 
-cutovers: $(DEV) $(BUILD) ## migrate from real etcd clusters, first as documented, then under load with random kills (SEED=n replays one, COUNT=n runs n seeds)
+test-migration: $(DEV) $(BUILD) ## follow docs/migrate.md and standby.md, and replicate from each kind of source, as root
+	@$(FORWARD)
+
+cutovers: $(DEV) $(BUILD) ## migrate from real etcd clusters under load, with random kills (SEED=n replays one, COUNT=n runs n seeds)
 	@$(FORWARD)
 
 failovers: $(DEV) $(BUILD) ## run 30 planned and unplanned failovers between two regions, behind HAProxy with an apiserver, as root (SEED=n replays ten, COUNT=n seeds, MEMBERS=n)
@@ -294,7 +297,7 @@ test-compose: $(DEV) ## run Compose services and Patroni on the built image with
 test-vm: $(DEV) ## run init, Docker Compose and an upgrade on an emulated Debian machine, as root (MATCH=upgrade)
 	@$(FORWARD)
 
-test-kubernetes: $(DEV) ## run the scenarios on a real Kubernetes cluster in local Linux namespaces, as root (MATCH=chart)
+test-kubernetes: $(DEV) ## run the scenarios on a real Kubernetes cluster in local Linux namespaces, as root (MATCH=chart; TURN=n runs the share of release 0.n)
 	@$(FORWARD)
 
 ##@ Benchmarks

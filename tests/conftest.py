@@ -65,6 +65,7 @@ def pytest_addoption(parser: pytest.Parser) -> None:
     group = parser.getgroup("zetcd")
     group.addoption("--rewrite", action="store_true", help="write the golden files again")
     group.addoption("--seed", type=int, default=None, help="seed of the simulation to replay")
+    group.addoption("--turn", type=int, help="run only this share of the stories on Kubernetes")
 
 
 def pytest_ignore_collect(collection_path: Path, config: pytest.Config) -> bool | None:
@@ -92,6 +93,8 @@ def pytest_collection_modifyitems(config: pytest.Config, items: list[pytest.Item
             left_out = [item for item in items if item.get_closest_marker(marker)]
             config.hook.pytest_deselected(items=left_out)
             items[:] = [item for item in items if not item.get_closest_marker(marker)]
+    if config.option.turn is not None:
+        _take_turns(config, items)
     for item in items:
         if tiers.is_slow(item.nodeid):
             item.add_marker("slow")
@@ -102,6 +105,14 @@ def pytest_collection_modifyitems(config: pytest.Config, items: list[pytest.Item
         if item.get_closest_marker("integration") and not item.get_closest_marker("timeout"):
             item.add_marker(pytest.mark.timeout(_INTEGRATION_SECONDS))
     items.sort(key=lambda item: tiers.position_of(item.nodeid))
+
+
+def _take_turns(config: pytest.Config, items: list[pytest.Item]) -> None:
+    stories = [item.nodeid for item in items if item.get_closest_marker("kubernetes")]
+    waiting = tiers.out_of_turn(stories, config.option.turn)
+    config.hook.pytest_deselected(items=[item for item in items if item.nodeid in waiting])
+    items[:] = [item for item in items if item.nodeid not in waiting]
+    config.get_terminal_writer().line("".join(f"\n{tiers.LEFT_OUT}{each}" for each in waiting))
 
 
 @pytest.hookimpl(wrapper=True)

@@ -11,6 +11,7 @@ import os
 #: command runs the test.
 ALLOWED = (
     "needs SeaweedFS: make test-s3",
+    "needs KUBESPRAY and PIGSTY, which name checkouts of those projects",
     "needs the compiled wheel",
     "in the dependency group bench",
     "this system refuses perf_event_open",

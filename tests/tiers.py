@@ -7,6 +7,8 @@ a second carries that mark itself. In the other suites, every test gets it, exce
 
 from __future__ import annotations
 
+from tests.compatibility.record import PREVIOUS_RELEASE
+
 QUICK_SUITES = ("tidy", "unit", "datadriven", "property", "fuzz")
 #: These suites start no process and patch classes, so they always run the sources.
 MODEL_SUITES = ("simulation", "search")
@@ -91,7 +93,7 @@ OVERLAPPING = {
     "tests/manual/test_own_authority.py": "tests/manual/test_manual.py",
     "tests/manual/test_roll_back.py": f"{_UPGRADE}[0.7.0]",
     **{
-        f"{test}[{release}]": f"{test}[0.11.0]"
+        f"{test}[{release}]": f"{test}[{PREVIOUS_RELEASE}]"
         for test in (_UPGRADE, _ALTERNATION, _LOCKS)
         for release in ("0.8.0", "0.9.0", "0.10.0")
     },
@@ -173,6 +175,18 @@ OVERLAPPING = {
     ),
 }
 
+#: The gate runs these stories on Kubernetes for every release: the chart's basic story, and the upgrades from the
+#: previous release under the chart, the operator and kubeadm. The others take turns.
+_EVERY_TURN = (
+    "test_three_members_survive_a_lost_pod_a_lost_volume_and_an_upgrade",
+    f"test_chart_and_members_go_up_and_back[{PREVIOUS_RELEASE}]",
+    "test_operator_and_members_go_up_back_and_up_again",
+    "test_a_control_plane_and_its_members_go_up_and_back",
+)
+TURNS = 5
+#: Begins each line in which pytest names a story whose turn it is not.
+LEFT_OUT = "left out: "
+
 #: Groups of tests that must run sequentially on one worker because they share builds, fixed addresses or a cluster.
 _GROUPS = {
     "tests/protocol/": "clients",
@@ -192,6 +206,12 @@ _SPREAD = ("tests/unit/test_supervisor.py", "tests/fuzz/test_fuzz.py")
 def suite_of(node_id: str) -> str:
     """Return the subdirectory of ``tests`` that contains a test."""
     return node_id.removeprefix("tests/").split("/")[0]
+
+
+def out_of_turn(stories: list[str], turn: int) -> list[str]:
+    """Return the stories on Kubernetes that a turn leaves out."""
+    rotating = sorted(each for each in stories if not each.endswith(_EVERY_TURN))
+    return [each for at, each in enumerate(rotating) if (at - turn) % TURNS]
 
 
 def position_of(node_id: str) -> int:

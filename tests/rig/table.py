@@ -37,16 +37,17 @@ JUDGE = Judge(
     margins={"failed_calls": 40, "lost_leases": 4, "elections": 5, "pause": 8},
 )
 _WORKLOAD = Caller(interval=0.4, deadline=5, ttl=5, leases=4, replaces=True)
-#: Each event, how often it happens in a run, and the member that it hits, where the clients that know all start.
+#: Each event, how often it happens in a run without and with slow syncs, and the member that it hits, where the
+#: clients that know all start. Slow syncs make the costs scatter, so only they need many strikes.
 EVENTS = {
-    "leader-killed": (KillLeader(), 10, 0),
-    "leader-frozen": (LoseMember("frozen"), 5, 0),
-    "leader-stopped": (LoseMember("stopped"), 3, 0),
-    "link-reset": (ResetLink(), 5, 0),
-    "power-loss": (PowerLoss(), 3, 2),
-    "learner-joins": (JoinLearner(), 2, 0),
-    "snapshot-saved": (SaveSnapshot(), 3, 0),
-    "large-value": (LargeValue(), 2, 1),
+    "leader-killed": (KillLeader(), (5, 10), 0),
+    "leader-frozen": (LoseMember("frozen"), (3, 5), 0),
+    "leader-stopped": (LoseMember("stopped"), (2, 3), 0),
+    "link-reset": (ResetLink(), (3, 3), 0),
+    "power-loss": (PowerLoss(), (2, 2), 2),
+    "learner-joins": (JoinLearner(), (2, 2), 0),
+    "snapshot-saved": (SaveSnapshot(), (2, 2), 0),
+    "large-value": (LargeValue(), (2, 2), 1),
 }
 #: The clients that know one member stay at member 1, which no event takes away.
 CELLS = {
@@ -54,7 +55,7 @@ CELLS = {
         event,
         faults,
         callers(_WORKLOAD, one=(1,), all=(first, (first + 1) % 3, (first + 2) % 3)),
-        strikes=strikes,
+        strikes=strikes[condition == "slow-syncs"],
         hit=(first,),
     )
     for name, (event, strikes, first) in EVENTS.items()

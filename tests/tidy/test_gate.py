@@ -16,7 +16,7 @@ from tools.suites.verdicts import FAILED, NOT_RUN, PASSED, judge
 
 GOOD, FLAKY, HANGS = Suite("good", 1, "COUNT=3"), Suite("flaky", 1), Suite("hangs", 1)
 MAKEFILE = """
-good: ; @echo good $(COUNT) $(SEED) >>ran
+good: ; @echo good $(COUNT) $(SEED) >>ran; echo left out: a_story
 flaky: ; @echo flaky >>ran; test -e mended
 edits: ; @echo >>Makefile
 hangs: ; @trap 'touch tidied' INT; setsid sleep 600 & sh -c "echo $$! >pid; exec sleep 600"
@@ -70,7 +70,9 @@ def test_results_are_kept_for_the_code_that_they_were_run_on(capsys):
     Path("mended").touch()
     assert gate.main([], parts) == 1
     assert gate.main(["flaky"], parts) == 0
-    assert "FAILED before" in capsys.readouterr().out
+    printed = capsys.readouterr().out
+    assert "FAILED before" in printed
+    assert "good left out these tests, which later releases run:\n  a_story\n" in printed
     assert gate.main([], (*parts, Suite("other", 1, needs=("no-such-program",)))) == 1
     Path("Makefile").write_text(MAKEFILE + "\n")
     assert gate.main(["--show"], parts) == 1

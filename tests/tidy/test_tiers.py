@@ -3,6 +3,8 @@
 from __future__ import annotations
 
 import itertools
+import subprocess
+import sys
 from pathlib import Path
 
 import pytest
@@ -27,6 +29,13 @@ def test_what_covers_an_overlapping_test_exists_and_stays_in_ci(left_out, cover)
     for each in (left_out, cover):
         file, _, name = each.partition("[")[0].partition("::")
         assert f"def {name}" in (ROOT / file).read_text()
+
+
+@pytest.mark.slow
+def test_every_test_belongs_to_ci_or_to_the_gate():
+    command = [sys.executable, "-m", "tests.tidy.unclaimed"]
+    done = subprocess.run(command, cwd=ROOT, capture_output=True, text=True, check=False)
+    assert done.returncode == 0, done.stdout + done.stderr
 
 
 def test_other_tests_of_clusters_and_slow_tests_are_extended():

@@ -16,7 +16,7 @@ from tests.tiers import COMPILED_UNITS
 
 #: The variables that change what a suite tests. The gate ignores those of its caller.
 VARIABLES = (
-    *("SEED", "FIRST_SEED", "COUNT", "STEPS", "ROUNDS", "DRAW", "MINUTES", "LOCK"),
+    *("SEED", "FIRST_SEED", "COUNT", "STEPS", "ROUNDS", "DRAW", "MINUTES", "LOCK", "TURN"),
     *("MATCH", "ROW", "CASE", "STORY", "BOUND", "TARGET", "CELL", "PARTS", "PYTEST", "DEBIAN"),
     *("MILD", "UPGRADE", "MEETING", "REPAIR", "STALL", "ELECTION", "CLUSTER", "MEMBERS"),
     *("SURROUNDINGS", "SYSTEMS", "PROGRAMS", "DRIVER", "JOBS", "JSON", "KEEP", "FRESH"),
@@ -187,7 +187,6 @@ def _models() -> dict[str, str | list[str]]:
 
 
 def _faults() -> dict[str, str | list[str]]:
-    documented = "-m cutovers tests/manual/test_migrate.py tests/integration/test_second_region.py"
     return {
         "compare": suite(
             "tests.rig compare",
@@ -214,10 +213,11 @@ def _faults() -> dict[str, str | list[str]]:
             *(seeds(30), options("JOBS", "SYSTEMS"), each_word("ROW", "--")),
             *(options("CASE"), switches("KEEP")),
         ),
-        "cutovers": [
-            *([] if given("SEED") or given("COUNT") else [_without_selection(documented)]),
-            suite("tests.robustness.cutover", seeds(50)),
-        ],
+        "cutovers": suite("tests.robustness.cutover", seeds(50)),
+        "test-migration": pytest(
+            '-v -m "cutovers or sources" tests/manual/test_migrate.py',
+            "tests/integration/{test_second_region,standby/test_sources}.py",
+        ),
         "failovers": [
             NEED_APISERVER,
             suite(
@@ -227,16 +227,14 @@ def _faults() -> dict[str, str | list[str]]:
         ],
         "test-sources": _sources(),
         "test-recovery": pytest("-xv -m systemd tests/manual/test_{recovery,drills}.py"),
-        "test-setup": pytest("-xv -m systemd tests/manual/test_{setup,standby,sequences}.py"),
+        "test-setup": pytest(
+            "-xv -m systemd tests/manual/test_{setup,standby,sequences,playbooks}.py"
+        ),
         "setup-sequences": suite("tests.manual.sequences", seeds(20)),
         "disasters": suite("tests.manual.sequences --disasters", seeds(84)),
         "test-frameworks": pytest("-v -m frameworks tests/frameworks"),
         "test-load": suite("tests.rig load", match()),
     }
-
-
-def _without_selection(arguments: str) -> str:
-    return f"{on_build()} -m pytest -o pythonpath= {arguments}"
 
 
 def _sources() -> list[str]:
@@ -272,7 +270,9 @@ def _clients_and_platforms() -> dict[str, str | list[str]]:
         "test-console": pytest("tests/console"),
         "test-compose": pytest("-v -m compose tests/compose", python=PYTHON),
         "test-vm": pytest("-v -m vm tests/vm", match("-k"), python=PYTHON),
-        "test-kubernetes": pytest("-v -m kubernetes tests/kubernetes", match("-k"), python=PYTHON),
+        "test-kubernetes": pytest(
+            "-v -m kubernetes tests/kubernetes", match("-k"), options("TURN"), python=PYTHON
+        ),
     }
 
 

@@ -24,12 +24,13 @@ from typing import NamedTuple
 from tools.suites import guard
 from tools.suites.commands import VARIABLES
 from tools.suites.long import CGROUP_V1, DEVICES, LONG_SUITES, ROOT, Suite, make_command, output
-from tools.suites.verdicts import FAILED, NOT_RUN, PASSED, judge
+from tools.suites.verdicts import FAILED, NOT_RUN, PASSED, judge, left_out
 
 _ALL = (
     *LONG_SUITES,
     Suite("fresh", 4, "DEBIAN=trixie PYTEST=tests/datadriven", (ROOT, "debootstrap")),
-    Suite("compare", 60, needs=(CGROUP_V1, DEVICES, "go")),
+    Suite("robustness:SURROUNDINGS=slow-syncs", 2, "ROW=2", ("cc",)),
+    Suite("compare", 50, needs=(CGROUP_V1, DEVICES, "go")),
 )
 #: The short parts come first, so that a mistake shows early.
 PARTS = tuple(sorted(_ALL, key=lambda part: part.minutes))
@@ -55,6 +56,8 @@ class Result(NamedTuple):
     detail: str
     minutes: float = 0
     log: str = ""
+    #: The tests that wait for their turn in a later release.
+    left_out: Sequence[str] = ()
 
 
 def tree_of(commit: str) -> str:
@@ -111,7 +114,7 @@ class Gate:
             draft.replace(_RESULTS)
             print(f"  {result.verdict} after {result.minutes:.1f} min. {result.detail}", flush=True)
 
-    def _attempt(self, part: Suite, lock: int) -> tuple[str, str, float, str]:
+    def _attempt(self, part: Suite, lock: int) -> tuple[str, str, float, str, Sequence[str]]:
         command = [*make_command(part.name), *shlex.split(part.size)]
         stamp = time.strftime("%m%d-%H%M%S")
         log = FOLDER / f"{part.name.replace(':', '-')}.{self.commit}.{stamp}.log"
@@ -121,8 +124,9 @@ class Gate:
         code = _run_guarded(command, limit, log, lock)
         minutes = (time.monotonic() - began) / 60
         if code == guard.STOPPED:
-            return FAILED, f"it was stopped; its limit is {limit:g} min", minutes, str(log)
-        return *judge(command[1], code, log.read_text(errors="replace")), minutes, str(log)
+            return FAILED, f"it was stopped; its limit is {limit:g} min", minutes, str(log), ()
+        text = log.read_text(errors="replace")
+        return *judge(command[1], code, text), minutes, str(log), left_out(text)
 
     def _row(self, part: Suite) -> tuple[str, ...]:
         verdict, result = self.verdict(part), self.latest(part)
@@ -146,6 +150,10 @@ class Gate:
         """Print the table, and return whether every part has passed."""
         for row in [("part", "result", "commit", "min", "details"), *map(self._row, self.parts)]:
             print("{:17} {:14} {:10} {:>5}  {}".format(*row).rstrip())
+        for result in filter(None, map(self.latest, self.parts)):
+            if result.left_out:
+                heading = f"\n{result.part} left out these tests, which later releases run:"
+                print(heading, *result.left_out, sep="\n  ")
         counts = Counter(map(self.verdict, self.parts))
         totals = ", ".join(f"{count} {verdict}" for verdict, count in counts.items())
         changes = uncommitted()

@@ -16,6 +16,8 @@ import sys
 from pathlib import Path
 from typing import NamedTuple
 
+from zetcd import __version__
+
 # A need is a program, or a function that returns why this machine falls short.
 ROOT = "tools.suites.long:root_missing"
 #: Limiting memory takes a nested cgroup, which v2 forbids below a cgroup that has processes.
@@ -46,13 +48,8 @@ class Suite(NamedTuple):
         return ""
 
 
-#: The gate's other parts do not cover the overlapping tests in these folders.
-_UNCOVERED = "tests/compatibility tests/manual tests/surroundings"
-#: The chart's basic story, and the upgrades from the previous release under the chart, the operator and kubeadm.
-_OLD = " or ".join(f"0.{minor}.0" for minor in range(3, 11))
-_STORIES = f"three_members_survive or go_up_back or go_up_and_back and not ({_OLD})"
 LONG_SUITES = (
-    Suite("test-overlapping", 12, f"PYTEST='{_UNCOVERED}'", (ROOT, "go")),
+    Suite("test-overlapping", 35, needs=(ROOT, DEVICES, *TOOLCHAINS)),
     Suite("test-properties", 3),
     Suite("test-races", 3),
     Suite("mutants", 10),
@@ -73,11 +70,13 @@ LONG_SUITES = (
     Suite("damage", 3, "FIRST_SEED=11 COUNT=20"),
     Suite("disk-faults", 2, "FIRST_SEED=6 COUNT=10", (DEVICES,)),
     Suite("layouts", 3, "COUNT=2", (CGROUP_V1, DEVICES, "go")),
-    Suite("lifecycle", 3, "COUNT=2"),
+    Suite("lifecycle", 2, "COUNT=1"),
+    Suite("lifecycle:SURROUNDINGS=random", 3, "COUNT=1", (ROOT, "ip", "cc")),
+    Suite("test-migration", 8, needs=(ROOT, "go")),
     Suite("cutovers", 2, "COUNT=3", ("go",)),
     Suite("failovers", 4, "COUNT=1", (REGIONS, "micromamba")),
-    Suite("test-setup", 8, "PYTEST='-k test_setup.py'", (SYSTEMD,)),
-    Suite("test-recovery", 4, "PYTEST='-k test_recovery.py'", (SYSTEMD,)),
+    Suite("test-setup", 18, needs=(SYSTEMD,)),
+    Suite("test-recovery", 7, needs=(SYSTEMD,)),
     Suite("setup-sequences", 3, "COUNT=1", (SYSTEMD,)),
     Suite("disasters", 4, "COUNT=3", (SYSTEMD,)),
     Suite("test-sources", 5, "PYTEST='-k an_etcd_is_followed'", ("go",)),
@@ -88,8 +87,8 @@ LONG_SUITES = (
     Suite("clients", 6, needs=(*TOOLCHAINS, "micromamba", "patroni")),
     Suite("test-install", 4, needs=TOOLCHAINS),
     Suite("test-compose", 5, needs=(*CONTAINERS, "patroni")),
-    Suite("test-vm", 8, "MATCH=power_cut", (*CONTAINERS, "mmdebstrap", "qemu-system-x86_64")),
-    Suite("test-kubernetes", 30, f"MATCH='{_STORIES}'", CONTAINERS),
+    Suite("test-vm", 20, needs=(*CONTAINERS, "mmdebstrap", "qemu-system-x86_64")),
+    Suite("test-kubernetes", 40, f"TURN={__version__.split('.')[1]}", CONTAINERS),
 )
 
 

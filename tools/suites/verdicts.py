@@ -5,6 +5,7 @@ from __future__ import annotations
 import re
 
 from tests.skips import ALLOWED
+from tests.tiers import LEFT_OUT
 
 PASSED, FAILED, NOT_RUN = "passed", "FAILED", "could not run"
 #: The totals with which pytest and `make robustness` end.
@@ -13,6 +14,11 @@ _TOTALS = re.compile(
 )
 _ROUNDS = re.compile(r"(\d+) passed, \d+ failed, (\d+) void")
 _SKIP = re.compile(r"^SKIPPED \[\d+\] \S+ (.*)$", re.MULTILINE)
+
+
+def left_out(log: str) -> list[str]:
+    """Return the tests that were not run, because it was not their turn."""
+    return [each.removeprefix(LEFT_OUT) for each in log.splitlines() if each.startswith(LEFT_OUT)]
 
 
 def judge(target: str, code: int, log: str) -> tuple[str, str]:
