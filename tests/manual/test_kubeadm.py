@@ -31,7 +31,7 @@ PAGE = chapters((DOCS / "kubeadm.md").read_text())
 _STAND_INS = """
 ctr() { while [ "$1" != etcd-move ]; do shift; done; shift; "$@"; }
 etcd() { zetcd etcd "$@"; }; etcdctl() { zetcdctl "$@"; }; etcdutl() { zetcdutl "$@"; }
-ss() { :; }; kill() { false; }; curl() { :; }
+ss() { :; }; kill() { false; }; curl() { :; }; export -f ss kill curl
 OLD=zetcd NEW=zetcd OTHERS=
 """
 
