@@ -22,7 +22,7 @@ from rich.table import Table
 
 from bench import builds, tls
 from bench.guard import Refused, interruptible, only_one
-from bench.report.markdown import Row, markdown, markdown_rows
+from bench.report.markdown import Row, markdown
 from bench.report.publishing import directory_of, save_blocks
 from bench.report.tables import NOTHING
 from bench.session import ETCD, ZETCD, Options, start_cluster
@@ -125,22 +125,9 @@ def _show(runs: list[Run], options: argparse.Namespace) -> None:
 
 
 def _save(runs: list[Run], options: argparse.Namespace) -> None:
-    blocks = {
-        "control-plane": markdown(*_table(runs, options.seconds)),
-        "overview/control-plane": overview_row(runs),
-    }
+    blocks = {"control-plane": markdown(*_table(runs, options.seconds))}
     program = "python -m bench control_plane"
     save_blocks(directory_of("control-plane"), program, blocks, is_tls=options.is_tls)
-
-
-def overview_row(runs: list[Run]) -> str:
-    """Return the README's row, which is empty unless both systems were measured."""
-    passed = {run.system: run.largest_delay for run in runs if run.results}
-    if set(passed) != {ETCD, ZETCD}:
-        return ""
-    cells = (f"{passed[each]:,}" if passed[each] else "none" for each in (ETCD, ZETCD))
-    label = "Longest tested disk delay that Kubernetes survives, ms"
-    return markdown_rows([(label, "a single member's apiserver", *cells)])
 
 
 def arguments() -> argparse.Namespace:

@@ -19,7 +19,7 @@ from bench.guard import Refused, interruptible, only_one
 from bench.large_store.member import System
 from bench.large_store.steps import Plan, Run, Sizes, Times, churn, churn_periods
 from bench.peers.build import build_program
-from bench.report.markdown import for_both, markdown, markdown_rows
+from bench.report.markdown import for_both, markdown
 from bench.report.publishing import directory_of, save_blocks
 from bench.report.tables import number
 from bench.systems.device import device_missing
@@ -107,16 +107,6 @@ def manual_table(ours: Mapping[int, list[Cost]], theirs: Mapping[int, list[Cost]
         (row[0].name, *(number(each.value) for each in row)) for row in zip(*columns, strict=True)
     )
     return markdown(("Cost", *for_both(*(f"{keys:,} values" for keys in ours))), rows)
-
-
-def overview_row(ours: Mapping[int, list[Cost]], theirs: Mapping[int, list[Cost]]) -> str:
-    """Return the README's row, which gives the start of the largest store, under churn if that was measured."""
-    keys = max(ours)
-    pairs = zip(theirs[keys], ours[keys], strict=True)
-    *_, pair = (each for each in pairs if each[0].name.endswith(_TIMES[0][0]))
-    state = pair[0].name.partition(":")[0]
-    label = f"One member's start after a power loss, {keys:,} values {state}, s"
-    return markdown_rows([(label, "none", *(number(each.value) for each in pair))])
 
 
 def _under_churn(runs: Sequence[Run], seconds: float) -> list[list[Times]]:
@@ -241,8 +231,7 @@ def main() -> int:
     for rows in tables:
         print("\n".join(table(list(rows))), end="\n\n")
     if not given.alone and not given.disk_rate:
-        both = costs["zetcd"], costs["etcd"]
-        blocks = {"large-stores": manual_table(*both), "overview/large-stores": overview_row(*both)}
+        blocks = {"large-stores": manual_table(costs["zetcd"], costs["etcd"])}
         save_blocks(directory_of("large-stores"), _PROGRAM, blocks, is_tls=given.is_tls)
     return 0
 

@@ -73,6 +73,7 @@ Figures = dict[Row, float]
 BUSY_PUT: Final = Row(f"median put at {EVERYDAY_RATES[0]} per second while every core is busy, ms")
 PUTS: Final = {rate: Row(f"median put at {rate:,} per second, ms") for rate in EVERYDAY_RATES}
 MEMORY: Final = Row(f"memory with about {_SMALL_STORE_KEYS:,} small values, MB")
+COMMAND_ROWS: Final = {name: Row(f"`{name}` with etcdctl or zetcdctl, ms") for name in _COMMANDS}
 SENT: Final = Row("puts sent", is_count=True)
 FAILED: Final = Row(f"puts that failed or took over {DEADLINE_SECONDS:g} s", is_count=True)
 
@@ -136,7 +137,7 @@ def _one(cluster: Cluster, plan: Plan) -> Figures:
         put = _median_put(cluster, EVERYDAY_RATES[0], plan.options)
     memory = sum(memory_of(cluster.members[0].pid)) / 1e6
     commands = {
-        Row(f"`{name}` with etcdctl or zetcdctl, ms"): _command(cluster, plan.options, words)
+        COMMAND_ROWS[name]: _command(cluster, plan.options, words)
         for name, words in _COMMANDS.items()
     }
     return {BUSY_PUT: put, MEMORY: memory} | commands | _saturate(cluster, plan.options)

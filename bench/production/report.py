@@ -66,4 +66,6 @@ def blocks_of(part: str, rounds: Rounds, plan: Plan) -> dict[str, str]:
 
 def _overview_rows(cells: Mapping[Row, Sequence[str]]) -> Iterator[tuple[str, ...]]:
     if parts.MEMORY in cells:
-        yield ("Memory of one small member, MB", "none", *cells[parts.MEMORY])
+        yield ("Memory of a single member with few keys, MB", *cells[parts.MEMORY])
+    if (command := parts.COMMAND_ROWS["put"]) in cells:
+        yield ("One `put` from the shell, with etcdctl or zetcdctl, ms", *cells[command])

@@ -100,16 +100,17 @@ def _pause_table(kills: Pair) -> str:
 
 def _overview_rows(pair: Pair) -> Iterator[Row]:
     case = _case(pair)
-    failed = f"Failed calls in {_label(pair)}"
     if case.fault == KILL:
         yield (
-            "Median pause after killing the leader's process, ms",
-            "the first to write",
+            "Median pause of writes when the leader's process is killed, ms",
             *_pauses(pair, median),
         )
-        yield (failed, "all but the leader's", *_failures(pair, slice(1, None)))
-    if case.is_outage:
-        yield (failed, "all", *_failures(pair, _CLIENTS["Total"]))
-    else:
-        disks = _label(pair) if case.who else "healthy disks"
-        yield (f"Median put with {disks}, ms", "all", *_cells(pair, _MEDIAN_PUT))
+        label = f"Calls that fail in {_label(pair)}, of clients that can use another member"
+        yield (label, *_failures(pair, slice(1, None)))
+    elif case.is_outage:
+        yield (
+            f"Calls that fail in {_label(pair)}, of all clients",
+            *_failures(pair, _CLIENTS["Total"]),
+        )
+    elif case.who and case.fault != "iops":
+        yield (f"Median put with a delay of {_label(pair)}, ms", *_cells(pair, _MEDIAN_PUT))

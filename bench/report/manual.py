@@ -2,7 +2,6 @@
 
 from __future__ import annotations
 
-import math
 from collections.abc import Iterator
 from functools import partial
 
@@ -53,20 +52,13 @@ def _curve_blocks(session: Session) -> dict[str, str]:
 
 
 def _busy_put_blocks(session: Session) -> dict[str, str]:
-    """Return the README's row for puts at the middle rate, and its sentence about a single member."""
+    """Return the README's row for puts at the middle rate."""
     rate, curves = EVERYDAY_RATES[1], curves_of(session.curve)
-    reading = partial(figure_at, rate, "p50_ms")
-    three, one = (compare(curves.get((each, "put"), ()), reading) for each in ("three", "one"))
-    blocks = {}
-    if None not in three:
-        label = f"Median put at {rate} per second on fast disks, ms"
-        blocks["overview/busy"] = markdown_rows([(label, "all", *map(figure_cell, three))])
-    if one.etcd and one.zetcd and math.inf not in one:
-        blocks["one-member"] = (
-            f"The three members share {session.machine.get('cores', '?')} cores; with one member, "
-            f"the put at {rate} per second takes {one.zetcd / one.etcd:.1f} times as long as etcd's."
-        )
-    return blocks
+    medians = compare(curves.get(("three", "put"), ()), partial(figure_at, rate, "p50_ms"))
+    if None in medians:
+        return {}
+    label = f"Median put on fast disks, at {rate} puts per second, ms"
+    return {"overview/busy": markdown_rows([(label, *map(figure_cell, medians))])}
 
 
 def _protocol_rows(session: Session) -> Iterator[Row]:

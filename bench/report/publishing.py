@@ -3,7 +3,7 @@
 Each part of a run writes a summary that contains named Markdown blocks. In README.md and docs/performance.md, each
 block is inserted between the markers ``<!-- bench: NAME -->`` and ``<!-- bench: end -->``. Blocks named ``NAME/PART``
 follow the block ``NAME``, so that several parts can share one pair of markers. The blocks ``overview`` are
-the rows of the README's table, and ``one-member`` is the sentence below it.
+the rows of the README's table.
 """
 
 from __future__ import annotations
@@ -177,8 +177,6 @@ def documents(root: Path) -> dict[Path, str]:
         marker = name.partition("/")[0]
         blocks[marker] = f"{blocks.get(marker, '')}\n\n{blocks[name]}".lstrip()
     blocks["overview"] = _overview(parts, blocks.get("overview", ""))
-    if sentence := blocks.get("one-member"):
-        blocks["overview"] += f"\n\n{sentence}"
     blocks["commands"] = _commands(parts)
     blocks["caption"] = _caption(summaries[each] for each in _PANELS if each in summaries)
     texts = {root / name: replaced((root / name).read_text(), blocks, name) for name in _DOCUMENTS}
@@ -200,7 +198,7 @@ def _overview(parts: Iterable[Summary], rows: str) -> str:
     """Join the rows of several parts under one header, which names their machines and releases."""
     shown = [part for part in parts if any(name.startswith("overview") for name in part.blocks)]
     releases = " or ".join(sorted({part.release for part in shown}))
-    header = f"| On {_machines(shown)} | Clients counted | etcd | zetcd {releases} |\n| --- | --- | --: | --: |\n"
+    header = f"| On {_machines(shown)} | etcd | zetcd {releases} |\n| --- | --: | --: |\n"
     return header + rows.replace("\n\n", "\n") if rows else NOT_MEASURED
 
 

@@ -13,7 +13,6 @@ from bench.large_store.__main__ import (
     growth,
     manual_table,
     medians,
-    overview_row,
 )
 from bench.large_store.steps import Sizes, Times, churn_periods, pods
 
@@ -76,11 +75,3 @@ def test_times_may_grow_with_the_data_and_memory_besides_the_store_may_not() -> 
         "peak memory without the store, MB",
         "loaded: snapshot save, s",
     ]
-
-
-def test_the_readme_gives_the_start_of_the_largest_store_under_churn():
-    def costs(start):
-        return costs_of(SIZES, {"just loaded": TIMES, "under churn": TIMES._replace(start=start)})
-
-    row = overview_row({1000: costs(7), 10: costs(2)}, {1000: costs(3), 10: costs(1)})
-    assert row.endswith("power loss, 1,000 values under churn, s | none | 3.00 | 7.00 |")

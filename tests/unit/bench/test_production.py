@@ -6,7 +6,6 @@ import msgspec
 import pytest
 
 from bench import experiments
-from bench.experiments.control_plane import Run, overview_row
 from bench.guard import ROOT
 from bench.production.parts import BUSY_PUT, FAILED, PARTS, SENT, Plan, milliseconds
 from bench.production.report import blocks_of, comparison
@@ -68,9 +67,3 @@ def test_a_wrong_argument_is_named(argument, error, capsys, monkeypatch):
     with pytest.raises(SystemExit, match="2"):
         experiments.run("production", [argument])
     assert error in capsys.readouterr().err
-
-
-def test_the_control_planes_row_needs_both_systems_and_names_etcd_first():
-    runs = [Run("zetcd", None, None, {1000: ""}, 1000), Run("etcd", None, None, {1000: ""}, 0)]
-    assert overview_row(runs).endswith("| none | 1,000 |")
-    assert overview_row(runs[:1]) == ""

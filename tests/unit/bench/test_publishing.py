@@ -16,7 +16,7 @@ from bench.report.publishing import (
     save_blocks,
     write_summary,
 )
-from bench.results import CurvePoint, Session
+from bench.results import Session
 from bench.sweep.run import overloads
 from tests.unit.bench.samples import curve, published, session
 
@@ -75,30 +75,22 @@ def test_the_manual_counts_the_failed_calls_of_each_client() -> None:
     assert cells(blocks["pauses"]) == [["100"] * 2, ["200"] * 2, ["900"] * 2]
 
 
-def test_each_row_of_the_readme_names_the_clients_that_it_counts() -> None:
+def test_each_count_in_the_readme_says_whose_calls_it_counts() -> None:
     assert blocks_of(published())["overview"].splitlines() == [
-        "| Median pause after killing the leader's process, ms | the first to write | 200 | 200 |",
-        "| Failed calls in 3 kills of the leader | all but the leader's | 0 | 0 |",
-        "| Failed calls in 3 kills of the leader | all | 3 | 0 |",
-        "| Failed calls in a 60 s stall of the leader's disk | all | 1 | 0 |",
-        "| Median put with 100 ms on all disks, ms | all | 2.00 | 2.00 |",
-        "| Median put with 100 IOPS on all disks, ms | all | 2.00 | 2.00 |",
-        "| Median put with healthy disks, ms | all | 2.00 | 2.00 |",
+        "| Median pause of writes when the leader's process is killed, ms | 200 | 200 |",
+        "| Calls that fail in 3 kills of the leader, of clients that can use another member | 0 | 0 |",
+        "| Calls that fail in a 60 s stall of the leader's disk, of all clients | 1 | 0 |",
+        "| Median put with a delay of 100 ms on all disks, ms | 2.00 | 2.00 |",
     ]
+    row = blocks_of(Session("", "", curve=curve()))["overview/busy"]
+    assert row.endswith("at 500 puts per second, ms | 2.50 | 5.00 |")
 
 
-def test_the_readme_gives_the_busy_put_and_the_ratio_of_one_member(root: Path) -> None:
-    alone = [
-        CurvePoint(system, "one", 0, "put", rate=500, p50_ms=median, p99_ms=9)
-        for system, median in (("etcd", 2), ("zetcd", 3))
-    ]
-    made = Session("", "", {"cores": "2"}, curve=curve() + alone)
-    write_summary(made, blocks_of(made), root / "run/curve")
-    publish(root / "run", root)
-    row, sentence = (root / "README.md").read_text().split("\n\n")[1:3]
-    assert row.endswith("500 per second on fast disks, ms | all | 2.50 | 5.00 |")
-    assert "share 2 cores" in sentence
-    assert "1.5 times" in sentence
+def test_the_readme_is_short() -> None:
+    text = (ROOT / "README.md").read_text()
+    table = text.partition("<!-- bench: overview -->")[2].partition("<!--")[0].strip()
+    assert [len(row) for row in cells(table)] == [2] * 7
+    assert len(text.split()) <= 1000
 
 
 def test_only_a_complete_sweep_at_the_light_load_is_published() -> None:
