@@ -586,14 +586,14 @@ class EtcdGateway(ProtocolGateway):
 
     def _update_handshake_delay(self) -> None:
         # A member that has just started needs this time to learn whether the others are serving.
-        is_returning = self.serving_state.is_rebuilding and self.service.has_other_voters()
-        waits = self._now >= self._redirector.undelayed_until if self.is_aside else is_returning
+        rebuilds = self.serving_state.is_rebuilding and self.service.has_other_voters()
+        waits = self._now >= self._redirector.undelayed_until if self.is_aside else rebuilds
         self.transport.delay_handshakes(HANDSHAKE_DELAY_SECONDS if waits else 0.0)
 
     def _step_aside(self, now: float) -> None:
         self._now = self._replies.now = now
-        is_returning = self.serving_state.aside_reason == CATCHING_UP and not self.is_damaged
-        self._redirector.undelayed_until = now + UNDELAYED_SECONDS * is_returning
+        catches_up = self.serving_state.aside_reason == CATCHING_UP and not self.is_damaged
+        self._redirector.undelayed_until = now + UNDELAYED_SECONDS * catches_up
         error = Unhealthy(self.serving_state.step_aside_reason())
         writers: set[int] = set()
         for pending in list(self._replies.waiting()):
@@ -604,6 +604,7 @@ class EtcdGateway(ProtocolGateway):
             if pending.is_proposed:
                 writers.add(self._connection_of(token))
             should_move = can_redirect(pending) and self._should_redirect(pending.request)
+            # With no time left, the redirector rejects the call at once, instead of holding it.
             if should_move and self._admission.redirect(token, head, now, deadline=now):
                 self._replies.fail(pending, error)
         for session in self._watch.sessions():
