@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import argparse
 import os
+import re
 import subprocess
 import sys
 import tempfile
@@ -36,9 +37,15 @@ def _namespaces() -> list[str]:
 
 
 def _for_etcd(line: Line) -> Line:
-    """Drop the variables that a flag replaces, so that etcdctl shows what such a line must do."""
+    """Drop the variables that a flag replaces, and respell "yes" and "010", so that etcd shows what ours must do."""
     replaced = {variable_of(name) for name, _ in line.flags}
-    return replace(line, variables={k: v for k, v in line.variables.items() if k not in replaced})
+    variables = {
+        name: "true" if text == "yes" else text
+        for name, text in line.variables.items()
+        if name not in replaced
+    }
+    words = [re.sub(r"(^|=)010$", r"\g<1>10", each) for each in line.words]
+    return replace(line, variables=variables, words=words)
 
 
 def _verdict(stage: Stage, seed: int) -> str:

@@ -44,8 +44,10 @@ def _only_theirs_leaves(met: Met, part: str) -> bool:
 
 
 DELIBERATE: dict[str, Callable[[Met], bool]] = {
-    # This excuses nothing: etcdctl runs without the variable, and ours must do the same with it.
+    # These three excuse nothing. etcd's tool runs a line that spells out what ours must do.
     "a flag and its variable are both set": lambda _: False,
+    "a number has a leading zero": lambda _: False,
+    "the variable of a switch is `yes` or `on`": lambda _: False,
     "`-w protobuf`": lambda met: met.we_refuse and met.format == "protobuf",
     "the command lacks the output format": lambda met: (
         met.we_refuse and "not supported as output format" in met.theirs.stderr
@@ -98,10 +100,6 @@ DELIBERATE: dict[str, Callable[[Met], bool]] = {
     "a switch precedes the command of `etcdutl`": lambda met: (
         met.only_we_accept and met.line.tool == "etcdutl" and "unknown command" in met.theirs.stderr
     ),
-    "a number has a leading zero": lambda met: any(
-        word.rpartition("=")[2] == "010" for word in met.line.words
-    ),
-    "the variable of a switch is `yes` or `on`": lambda met: "yes" in met.line.variables.values(),
     "a list of endpoints has an empty item": lambda met: (
         met.line.command.startswith(("endpoint", "defrag"))
         and any("" in each.split(",") for each in met.line.values("endpoints"))
