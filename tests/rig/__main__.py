@@ -14,6 +14,7 @@ from dataclasses import replace
 from pathlib import Path
 
 from bench.peers.build import BuildUnavailable, build_program
+from bench.report.publishing import directory_of, save_blocks
 from tests.compatibility.record import PREVIOUS_RELEASE, RELEASES
 from tests.rig import layouts, report, systems, table
 from tests.rig.comparison import compare
@@ -70,6 +71,7 @@ def _parser() -> argparse.ArgumentParser:
     add("--cell", nargs="+", default=[], help="EVENT/CONDITION, or only an event or a condition")
     add("--fresh", action="store_true", help="also run the cells whose results are saved")
     add("--sources", action="store_true", help="run every system uncompiled")
+    add("--publish", action="store_true", help="write the manual's table, and judge nothing")
     add = command("layouts", _layouts, "tree", "etcd", PREVIOUS_RELEASE, jobs=2)
     add("--case", nargs="+", choices=layouts.CASES, help="run named layouts instead of seeds")
     add("--seconds", type=_positive, help="the duration of the fault")
@@ -95,10 +97,16 @@ def _compare(options: argparse.Namespace) -> int:
         raise CannotStart("this tree is not compiled; use make compare, or --sources")
     if len(options.systems) == 1:
         raise CannotStart("--systems names one system; it must name at least two")
+    if options.publish and (options.systems != ["tree", "etcd"] or names != list(table.CELLS)):
+        raise CannotStart("--publish needs --systems tree etcd, and every cell")
     compared = _systems(options.systems, is_compiled=not options.sources)
     scenarios = {name: table.CELLS[name] for name in names}
     results = _run_all(scenarios, compared, table.JUDGE, options, Saved(compared))
     print(f"\n{report.grid(results, table.JUDGE)}")
+    if options.publish and not any(map(has_crashed, results.values())):
+        blocks = {"events": report.published(results)}
+        save_blocks(directory_of("events"), "python -m tests.rig", blocks, is_tls=False)
+        return 0
     return _exit_code(results, table.JUDGE, [each.name for each in compared])
 
 

@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+from bench.report.markdown import markdown
 from tests.rig.judge import Judge, Outcome, Run, has_crashed, is_incomplete
 
 _TOTALS = ("failed_calls", "lost_leases", "ended_watches", "surprises", "elections")
@@ -61,6 +62,21 @@ def grid(results: dict[str, list[Run]], judge: Judge) -> str:
     events, conditions = (list(dict.fromkeys(each)) for each in zip(*verdicts, strict=True))
     rows = [[event, *(verdicts.get((event, each), "-") for each in conditions)] for event in events]
     return table([["", *conditions], *rows])
+
+
+def published(results: dict[str, list[Run]]) -> str:
+    """Return the manual's table of this tree beside etcd, from the first run of each cell."""
+    forms = {"failed_calls": ",", "lost_leases": ",", "ended_watches": ",", "pause": ".1f"}
+    rows = []
+    for name, (run, *_) in results.items():
+        both = (run["etcd"], run["tree"])
+        cells = [
+            " / ".join(format(x.total(measure), form) if x.strikes else "unfinished" for x in both)
+            for measure, form in forms.items()
+        ]
+        rows.append([f"`{name}`", str(max(len(x.strikes) for x in both)), *cells])
+    heads = ["Strikes", "Failed calls", "Lost leases", "Ended watches", "Pause, s"]
+    return markdown(["Event and condition (etcd / zetcd)", *heads], rows)
 
 
 def conclusion(runs: list[Run], judge: Judge) -> str:
