@@ -149,21 +149,24 @@ test-overlapping: $(DEV) $(BUILD) ## run the long tests that CI skips because th
 test-compiled: $(DEV) $(WHEEL) ## repeat the fast unit tests of the compiled modules on the wheel (part of `make test-all`)
 	@$(FORWARD)
 
-test-lowest: build/lowest/.stamp ## run a selection of the tests with the lowest declared version of every dependency (part of `make test-all`)
+test-no-extension: $(DEV) $(WHEEL) ## repeat the tests of the sockets and of one member on the wheel, without its C extension (part of `make test-long`)
 	@$(FORWARD)
 
-test-newest: build/newest/.stamp ## run a selection of the tests on the newest Python (part of `make test-all`; micromamba installs it if needed)
+test-lowest: build/lowest/.stamp ## run a selection of the tests with the lowest declared version of every dependency (part of `make test-long`)
+	@$(FORWARD)
+
+test-newest: build/newest/.stamp ## run a selection of the tests on the newest Python (part of `make test-long`; micromamba installs it if needed)
 	@$(FORWARD)
 
 test-rest: $(DEV) $(VENV)/.docs-stamp ## run what CI runs after `make test`
 	@trap wait EXIT
 	# The builds start no member, so they can use the cores that installations and tests leave idle.
 	$(MAKE) --no-print-directory wheel docs &
-	$(MAKE) --no-print-directory test-lowest test-newest charts
+	$(MAKE) --no-print-directory charts
 	wait $$!
 	$(MAKE) --no-print-directory --old-file $(WHEEL) test-compiled test-extended
 
-test-all: ## run everything that CI runs, in about an hour
+test-all: ## run everything that CI runs, in 30 to 60 minutes
 	@$(MAKE) --no-print-directory test
 	$(MAKE) --no-print-directory test-rest
 

@@ -13,8 +13,8 @@ from bench.peers.build import BuildUnavailable, build_program
 from tests.differential.tools.deliberate import DELIBERATE
 from tests.integration.name_server import has_namespaces
 
-#: This many lines take about a minute.
-COUNT = 120
+#: `make command-lines` begins with the same lines, and runs many more.
+COUNT = 40
 
 
 @pytest.mark.integration

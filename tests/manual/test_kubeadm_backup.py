@@ -14,7 +14,7 @@ import signal
 import subprocess
 import sys
 import tempfile
-from contextlib import contextmanager
+from contextlib import contextmanager, suppress
 from hashlib import sha256
 from pathlib import Path
 
@@ -25,6 +25,7 @@ from tests.certificates import Authority
 from tests.integration.launcher.kubeadm import ControlPlaneNode
 from tests.integration.launcher.members import READY, Member
 from tests.manual.blocks import DOCS, page_chapters
+from tests.waiting import wait_until
 from zetcd.gateway.etcd.proto import rpc_pb2 as pb
 
 pytestmark = [
@@ -47,6 +48,19 @@ def copy_as_kubeadm(source, target):
         else:
             with each.open("rb") as old, (target / each.name).open("wb") as new:
                 shutil.copyfileobj(old, new)
+
+
+def back_up_as_kubeadm(source, target):
+    """Copy a running member's directory. Like kubeadm, try again if a file vanishes meanwhile."""
+
+    def has_copied():
+        shutil.rmtree(target, ignore_errors=True)
+        with suppress(FileNotFoundError):
+            copy_as_kubeadm(source, target)
+            return True
+        return False
+
+    wait_until(has_copied, "the backup is complete")
 
 
 def digest(path):
@@ -111,7 +125,7 @@ class Node(ControlPlaneNode):
         )
         stub.chmod(0o700)
         subprocess.run(
-            ["bash", "-ec", f"curl() {{ :; }}\n{self.moved(script)}"],
+            ["bash", "-ec", f"curl() {{ :; }}; export -f curl\n{self.moved(script)}"],
             env={"PATH": f"{self.directory}:{os.environ['PATH']}"},
             stdout=subprocess.DEVNULL,
             check=True,
@@ -144,17 +158,16 @@ def test_kubeadm_backs_up_and_rolls_back_a_member_that_was_killed_before_the_pat
     with node.member(signal.SIGKILL):
         node.put(b"unpatched")
         with pytest.raises(OSError, match="run/") as failure:
-            copy_as_kubeadm(node.data, node.backup)
+            back_up_as_kubeadm(node.data, node.backup)
         assert failure.value.errno == errno.ENXIO
         node.type(PAGE["Keep sockets out of the data directory"][0].script)
         node.type(PAGE["Upgrade"][0].script)
         assert node.is_reached_from(node.container(BACKUP_POD))
     assert (node.data / "run/control").is_socket()
 
-    shutil.rmtree(node.backup)
     with node.member(signal.SIGTERM) as member:
         node.put(b"with the patch")
-        copy_as_kubeadm(node.data, node.backup)
+        back_up_as_kubeadm(node.data, node.backup)
         node.put(b"after the backup")
         assert node.is_reached_from(node.container(BACKUP_POD))
         assert node.is_reached_from(["nsenter", "--mount", f"--target={member.processes()[0].pid}"])

@@ -8,6 +8,8 @@ from __future__ import annotations
 import asyncio
 import re
 from collections.abc import Sequence
+from concurrent.futures import Future, ProcessPoolExecutor
+from multiprocessing import get_context
 
 import pytest
 
@@ -19,16 +21,34 @@ from zetcd import __version__
 CLIENTS = clients_here()
 
 
-# The build may have to download packages, and the compilers compete with other tests for CPU time.
-@pytest.mark.timeout(900)
-@pytest.mark.parametrize("command", CLIENTS.values(), ids=CLIENTS)
-def test_a_client_does_what_the_dialogues_say(command: Sequence[str]) -> None:
-    reason = asyncio.run(built(command))
-    if reason.startswith("skipped"):
-        pytest.skip(reason)
-    assert not reason
-    found = asyncio.run(results(command, DIALOGUES))
-    assert not {dialogue: why for dialogue, why in found.items() if why}
+def _play(command: Sequence[str], first: int) -> dict[str, str]:
+    return asyncio.run(results(command, [*DIALOGUES[first:], *DIALOGUES[:first]]))
+
+
+@pytest.fixture(scope="module")
+def played(request: pytest.FixtureRequest) -> dict[str, Future[dict[str, str]] | str]:
+    """Return each selected client's results, or why it was not built. They play at once, since they mostly wait."""
+    selected = (
+        x.callspec.params["language"] for x in request.session.items if "played" in x.fixturenames
+    )
+    found = {name: asyncio.run(built(CLIENTS[name])) for name in selected}
+    with ProcessPoolExecutor(len(found), get_context("spawn")) as pool:
+        # Each client begins elsewhere, so that the floods do not coincide.
+        return {
+            name: reason or pool.submit(_play, CLIENTS[name], at * len(DIALOGUES) // len(found))
+            for at, (name, reason) in enumerate(found.items())
+        }
+
+
+# The builds may have to download packages, and the compilers compete with other tests for CPU time.
+@pytest.mark.timeout(1800)
+@pytest.mark.parametrize("language", CLIENTS)
+def test_a_client_does_what_the_dialogues_say(language: str, played) -> None:
+    found = played[language]
+    if str(found).startswith("skipped"):
+        pytest.skip(found)
+    assert not isinstance(found, str), found
+    assert not {dialogue: why for dialogue, why in found.result().items() if why}
 
 
 @pytest.mark.parametrize("language", CLIENTS)

@@ -10,6 +10,7 @@ from pathlib import Path
 import pytest
 
 from tests import ports, tiers
+from tests.overlapping import OVERLAPPING
 
 ROOT = Path(__file__).parents[2]
 
@@ -23,9 +24,9 @@ def test_the_story_of_a_feature_exists_and_is_in_make_test(feature):
     assert not any(tiers.has_only_slow_tests(str(each)) for each in (file, Path(file).parent))
 
 
-@pytest.mark.parametrize(("left_out", "cover"), tiers.OVERLAPPING.items())
+@pytest.mark.parametrize(("left_out", "cover"), OVERLAPPING.items())
 def test_what_covers_an_overlapping_test_exists_and_stays_in_ci(left_out, cover):
-    assert not cover.startswith(tuple(tiers.OVERLAPPING))
+    assert not cover.startswith(tuple(OVERLAPPING))
     for each in (left_out, cover):
         file, _, name = each.partition("[")[0].partition("::")
         assert f"def {name}" in (ROOT / file).read_text()

@@ -32,7 +32,7 @@ def _runs_of_pytest(target, *assignments):
     with patch.dict(os.environ, variables):
         script = "\n".join(commands.scripts().get(target, ()))
     recipe = re.search(rf"(?m)^{target}:.*\n((\t.*\n)*)", _MAKEFILE.read_text())[1]
-    script += "\n" + re.sub(r"-n \$\S+|\$\(PYTEST\)", "", recipe)
+    script += "\n" + re.sub(r"(-n )?\$\(.*?\)(,3\))?", "", recipe)
     for line in re.findall(r"-m pytest ([^|\n]*)", script):
         words = subprocess.check_output(["bash", "-c", f"printf '%s\\n' {line}"], text=True)
         options, rest = _PARSER.parse_known_args(words.splitlines())

@@ -146,14 +146,13 @@ def _tiers() -> dict[str, str | list[str]]:
             pytest(workers(), '-m "overlapping and not interpreted"'),
             pytest(workers(), '-m "overlapping and interpreted"', python=PYTHON),
         ),
-        "test-compiled": shares(
-            pytest(workers(), f'-o pythonpath= -m "{units}"', *COMPILED_UNITS, python=compiled),
-            pytest(
-                workers(),
-                '-o pythonpath= -m "not overlapping"',
-                *NO_EXTENSION_TESTS,
-                python=f"env ZETCD_EXTENSION=0 {compiled}",
-            ),
+        "test-compiled": pytest(
+            workers(), f'-o pythonpath= -m "{units}"', *COMPILED_UNITS, python=compiled
+        ),
+        "test-no-extension": pytest(
+            f"{workers()} -o pythonpath=",
+            *NO_EXTENSION_TESTS,
+            python=f"env ZETCD_EXTENSION=0 {compiled}",
         ),
         "test-lowest": pytest(
             workers(), *LOWEST_TESTS, python='env PYTHONPATH="$PWD" build/lowest/bin/python'

@@ -50,6 +50,9 @@ class Suite(NamedTuple):
 
 LONG_SUITES = (
     Suite("test-overlapping", 35, needs=(ROOT, DEVICES, *TOOLCHAINS)),
+    Suite("test-no-extension", 1),
+    Suite("test-lowest", 1),
+    Suite("test-newest", 2, needs=("micromamba",)),
     Suite("test-properties", 3),
     Suite("test-races", 3),
     Suite("mutants", 10),
