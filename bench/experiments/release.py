@@ -39,6 +39,7 @@ PARTS: Final = {
     "distance": "bench distance",
     "apiserver": "bench apiserver --program {apiserver} --rounds 1",
     "control-plane": "bench control_plane --program {apiserver} --delays 500 1000 2000",
+    "events": "tests.rig compare --systems tree etcd --runs 1 --publish",
     "short": "bench short put-1 put-10 get-1 get-100 --repeats 0",
 }
 #: The file that marks a part as finished. It holds the command, so a part whose command changes is measured again.
