@@ -101,7 +101,8 @@ def _compare(options: argparse.Namespace) -> int:
         raise CannotStart("--publish needs --systems tree etcd, and every cell")
     compared = _systems(options.systems, is_compiled=not options.sources)
     scenarios = {name: table.CELLS[name] for name in names}
-    results = _run_all(scenarios, compared, table.JUDGE, options, Saved(compared))
+    saved = Saved(compared, repeats=options.runs > 1)
+    results = _run_all(scenarios, compared, table.JUDGE, options, saved)
     print(f"\n{report.grid(results, table.JUDGE)}")
     if options.publish and not any(map(has_crashed, results.values())):
         blocks = {"events": report.published(results)}

@@ -84,7 +84,7 @@ CELLS |= {
     # The leases outlast the member's restart, but not its replay.
     "power-loss/long-log": Scenario(
         PowerLoss(),
-        (GrownStore(keys=500_000, value_bytes=1),),
+        (GrownStore(keys=1_000_000, value_bytes=1),),
         callers(replace(_WORKLOAD, ttl=7), one=(2,)),
         strikes=2,
         hit=(2,),

@@ -182,6 +182,10 @@ def test_only_finished_cells_of_the_same_builds_are_resumed(tmp_path) -> None:
     Saved(systems, tmp_path).store("a/done", [once()])
     Saved(systems, tmp_path).store("a/open", [once() | {"tree": UNFINISHED}])
     assert [Saved(systems, tmp_path).load(x) for x in ("a/done", "a/open")] == [[once()], []]
+    half = [once() | {"etcd": STUCK}]
+    for repeats, kept in ((True, []), (False, half)):
+        Saved(systems, tmp_path, repeats=repeats).store("a/half", half)
+        assert Saved(systems, tmp_path, repeats=repeats).load("a/half") == kept
     source.write_text("two")
     assert not Saved(systems, tmp_path).load("a/done")
 
