@@ -315,7 +315,7 @@ check-compiler:
 bench-sweep: $(if $(filter fsync,$(SWEEP)),check-compiler) $(BENCH) ## measure slow disks: SWEEP=fsync plots throughput against fsync latency in five minutes; as root, the default also stalls devices (SWEEP=--help)
 	@$(FORWARD)
 
-bench-release: $(BENCH) $(BUILD) ## measure and publish every figure of the README and performance.md, as root; takes 70 minutes, and resumes if run again (PARTS="sweep fsync")
+bench-release: $(BENCH) $(BUILD) ## measure and publish every figure of the README and performance.md, as root; takes two hours, and resumes if run again (PARTS="sweep fsync")
 	@$(FORWARD)
 
 bench-production: $(BENCH) ## compare with etcd on busy cores, long lists and, as root, suddenly slow disks; takes ten minutes (PARTS="one lists" ROUNDS=1)
