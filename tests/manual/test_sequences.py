@@ -1,6 +1,6 @@
 """Tests that a cluster made by init has a backup that restores, under a real systemd.
 
-`make test-overlapping` runs the disasters and the short sequence, and `make test-setup` runs the tests marked ``systemd``.
+`make test-overlapping` runs the disasters and the short sequence, and `make test-setup` those marked ``systemd``.
 `make setup-sequences` and `make disasters` run seeded sequences.
 """
 
