@@ -140,13 +140,16 @@ lock: $(DEV) ## regenerate the dependency lock files (needs uv in .venv)
 test: $(DEV) ## run the linters, the type checks, the fast tests and a few real clusters; takes about five minutes (JOBS=1 runs serially)
 	@exec $(BIN)/python -m pytest -n $(or $(JOBS),3) -m "not slow" $(PYTEST)
 
-test-extended: $(DEV) $(BUILD) ## run the slow tests: simulations, and clusters, clients, releases and the manual on the compiled wheel (ZETCD_COMPILE=0 uses the sources, here and in the long suites)
+test-interpreted: $(DEV) ## run the slow tests that need the sources, such as the simulations (part of `make test-extended`)
+	@$(FORWARD)
+
+test-extended: $(DEV) test-interpreted $(BUILD) ## run the slow tests: simulations, and clusters, clients, releases and the manual on the compiled wheel (ZETCD_COMPILE=0 uses the sources, here and in the long suites)
 	@$(FORWARD)
 
 test-overlapping: $(DEV) $(BUILD) ## run the long tests that CI skips because they overlap with other tests (part of `make test-long`)
 	@$(FORWARD)
 
-test-compiled: $(DEV) $(WHEEL) ## repeat the fast unit tests of the compiled modules on the wheel (part of `make test-all`)
+test-compiled: $(DEV) $(WHEEL) ## repeat the fast unit tests of the compiled modules on the wheel (part of `make test-long`)
 	@$(FORWARD)
 
 test-no-extension: $(DEV) $(WHEEL) ## repeat the tests of the sockets and of one member on the wheel, without its C extension (part of `make test-long`)
@@ -160,11 +163,12 @@ test-newest: build/newest/.stamp ## run a selection of the tests on the newest P
 
 test-rest: $(DEV) $(VENV)/.docs-stamp ## run what CI runs after `make test`
 	@trap wait EXIT
-	# The builds start no member, so they can use the cores that installations and tests leave idle.
+	# The builds start no member, so they can use the cores that the tests leave idle.
 	$(MAKE) --no-print-directory wheel docs &
-	$(MAKE) --no-print-directory charts
+	$(MAKE) --no-print-directory charts test-interpreted
 	wait $$!
-	$(MAKE) --no-print-directory --old-file $(WHEEL) test-compiled test-extended
+	$(MAKE) --no-print-directory --old-file $(WHEEL) test-compiled PYTEST="-k '(test_pipes or test_compiled) and not slow'"
+	$(MAKE) --no-print-directory --old-file $(WHEEL) --old-file test-interpreted test-extended
 
 test-all: ## run everything that CI runs, in 30 to 60 minutes
 	@$(MAKE) --no-print-directory test
@@ -264,7 +268,7 @@ test-load: $(DEV) $(BUILD) ## run the same bursts and a rolling restart on etcd 
 protocol: $(DEV) $(BUILD) ## run the protocol conformance tests against one or all clients (DRIVER="node driver.js" MATCH=watch CLUSTER=1 LOCK=600)
 	@$(FORWARD)
 
-test-clients: $(DEV) $(BUILD) ## run the tests and linters in clients/, and test key and user authentication (part of `make test-all`; MATCH=rust)
+test-clients: $(DEV) $(BUILD) ## run the tests and linters in clients/, and test key and user authentication (MATCH=rust)
 	@$(FORWARD)
 
 test-install: $(DEV) $(BUILD) ## install each client into a new project as its README describes, and run its example (MATCH=rust)

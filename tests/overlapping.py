@@ -39,21 +39,15 @@ OVERLAPPING = {
     f"{_MEMORY}::test_a_follower_with_the_minimum": "tests/unit/runtime/test_memory_budget.py",
     f"{_MEMORY}::test_a_store_is_in_memory_after_a_snapshot": "tests/unit/actors/apply/test_store_moves.py",
     "tests/manual/test_own_authority.py": _MANUAL,
-    "tests/manual/test_roll_back.py": f"{_UPGRADE}[0.7.0]",
+    "tests/manual/test_roll_back.py": f"{_UPGRADE}[{PREVIOUS_RELEASE}]",
     **{
         f"{test}[{release}]": f"{test}[{PREVIOUS_RELEASE}]"
         for test in (_UPGRADE, _ALTERNATION, _LOCKS)
-        for release in ("0.8.0", "0.9.0", "0.10.0")
+        for release in ("0.5.0", "0.6.0", "0.7.0", "0.8.0", "0.9.0", "0.10.0")
     },
-    f"{_UPGRADE}[0.6.0]": f"{_UPGRADE}[0.7.0]",
-    f"{_UPGRADE}[0.5.0]": f"{_UPGRADE}[0.7.0]",
-    f"{_UPGRADE}[0.4.0]": f"{_UPGRADE}[0.7.0]",
-    f"{_ALTERNATION}[0.6.0]": f"{_ALTERNATION}[0.7.0]",
-    f"{_ALTERNATION}[0.5.0]": f"{_ALTERNATION}[0.7.0]",
-    f"{_UPGRADE}[0.2.0]": f"{_UPGRADE}[0.7.0]",
+    f"{_UPGRADE}[0.4.0]": f"{_UPGRADE}[{PREVIOUS_RELEASE}]",
+    f"{_UPGRADE}[0.2.0]": f"{_UPGRADE}[{PREVIOUS_RELEASE}]",
     f"{_UPGRADE}[0.1.0]": "tests/compatibility/test_directories.py",
-    f"{_LOCKS}[0.5.0]": f"{_LOCKS}[0.7.0]",
-    f"{_LOCKS}[0.6.0]": f"{_LOCKS}[0.7.0]",
     "tests/compatibility/test_downgrade.py::test_no_release_executes": "tests/compatibility/test_fences.py",
     "tests/manual/test_sequences.py::test_a_disaster": _MANUAL,
     "tests/manual/test_sequences.py::test_a_short_sequence": _MANUAL,
@@ -77,7 +71,8 @@ OVERLAPPING = {
     f"{_ROUND}[SIGSTOP": f"{_REAL}/test_actor_faults.py",
     f"{_ROUND}[SIGSEGV": f"{_REAL}/test_restart_paths.py",
     f"{_ROUND}[snapshot stream": "tests/unit/core/checkpoint/test_receiving.py",
-    f"{_ROUND}[the leader is killed during": f"{_ROUND}[leaders of",
+    f"{_ROUND}[the leader is killed during": f"{_REAL}/test_snapshot_transfer.py",
+    f"{_ROUND}[leaders of": f"{_UPGRADE}[{PREVIOUS_RELEASE}]",
     f"{_ROUND}[wall clock": "tests/unit/core/lease/test_lessor.py",
     f"{_ROUND}[disk full": f"{_REAL}/test_accidents.py",
     f"{_ROUND}[shortage: no descriptors": f"{_ROUND}[shortage: no memory",
@@ -103,7 +98,7 @@ OVERLAPPING = {
     f"{_REAL}/test_bench.py": "tests/unit/bench/test_publishing.py",
     f"{_REAL}/test_repair.py::test_clientv3_sees_no_more": f"{_REAL}/test_stepping_aside.py",
     f"{_REAL}/etcd_api/test_apiserver.py": f"{_REAL}/etcd_api/test_go_client.py",
-    f"{_REAL}/etcd_api/test_python_clients.py": f"{_REAL}/etcd_api/test_foreign_clients.py",
+    f"{_REAL}/etcd_api/test_python_clients.py": f"{_REAL}/etcd_api/test_go_client.py",
     f"{_REAL}/grpc_transport/test_go_programs.py": f"{_REAL}/grpc_transport/test_grpcio.py",
     f"{_REAL}/standby/test_prepare.py": f"{_REAL}/standby/test_cutover.py",
     f"{_REAL}/standby/test_cutover.py::test_what_is_in_the_way": "tests/unit/standby/test_readiness.py",
@@ -212,4 +207,18 @@ OVERLAPPING = {
     ),
     f"{_REAL}/test_survivor.py::test_two_damaged_members": _MANUAL,
     f"{_REAL}/test_withdrawn_access.py::test_no_copied_key": f"{_REAL}/test_withdrawn_access.py::test_a_deleted_user",
+    **{
+        f"{_REAL}/native_clients/test_own_checks.py::test_a_client_passes_its_own_checks[{language}-test": (
+            "tests/protocol/test_clients.py"
+        )
+        for language in ("c", "go", "java", "rust", "typescript")
+    },
+    "tests/differential/test_command_lines.py::test_generated_lines": "tests/unit/commands/zetcdctl/test_flags.py",
+    f"{_REAL}/etcd_api/test_foreign_clients.py": f"{_REAL}/etcd_api/test_go_client.py",
+    "tests/console/test_access.py": "tests/console/test_keys.py",
+    f"{_REAL}/test_cluster_faults.py::test_the_leader_is_killed_again": (
+        f"{_REAL}/test_cluster_faults.py::test_each_node_is_killed"
+    ),
+    f"{_REAL}/test_failover_of_clients.py": "tests/protocol/test_conformance.py",
+    f"{_REAL}/test_restart_paths.py::test_kills_at_any_moment": f"{_ROUND}[power loss of all members]",
 }

@@ -29,7 +29,9 @@ def _play(command: Sequence[str], first: int) -> dict[str, str]:
 def played(request: pytest.FixtureRequest) -> dict[str, Future[dict[str, str]] | str]:
     """Return each selected client's results, or why it was not built. They play at once, since they mostly wait."""
     selected = (
-        x.callspec.params["language"] for x in request.session.items if "played" in x.fixturenames
+        x.callspec.params["language"]
+        for x in request.session.items
+        if x.path == request.path and "played" in x.fixturenames
     )
     found = {name: asyncio.run(built(CLIENTS[name])) for name in selected}
     with ProcessPoolExecutor(len(found), get_context("spawn")) as pool:

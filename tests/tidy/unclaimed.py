@@ -19,7 +19,7 @@ from tools.suites import commands, gate
 from tools.suites.long import make_command
 
 _MAKEFILE = Path(__file__).parents[2] / "Makefile"
-_CI = ("test", "test-extended", "charts")
+_CI = ("test", "test-interpreted", "test-extended", "charts")
 _PARSER = argparse.ArgumentParser()
 for _option in ("-m", "-k", "-n", "-o", "--timeout"):
     _PARSER.add_argument(_option, default="")

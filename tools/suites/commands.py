@@ -139,8 +139,10 @@ def _tiers() -> dict[str, str | list[str]]:
     profile = given("HYPOTHESIS_PROFILE") or "ci"
     return {
         "test-extended": shares(
-            pytest(workers(), '-m "(slow or integration) and not overlapping and not interpreted"'),
-            pytest(workers(), '-m "slow and not overlapping and interpreted"', python=PYTHON),
+            pytest(workers(), '-m "(slow or integration) and not overlapping and not interpreted"')
+        ),
+        "test-interpreted": shares(
+            pytest(workers(), '-m "slow and not overlapping and interpreted"', python=PYTHON)
         ),
         "test-overlapping": shares(
             pytest(workers(), '-m "overlapping and not interpreted"'),

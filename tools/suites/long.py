@@ -50,6 +50,7 @@ class Suite(NamedTuple):
 
 LONG_SUITES = (
     Suite("test-overlapping", 35, needs=(ROOT, DEVICES, *TOOLCHAINS)),
+    Suite("test-compiled", 1),
     Suite("test-no-extension", 1),
     Suite("test-lowest", 1),
     Suite("test-newest", 2, needs=("micromamba",)),
