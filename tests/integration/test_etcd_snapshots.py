@@ -207,7 +207,9 @@ def test_users_roles_and_passwords_there_and_back_again(
     make_member(new, "snapshot", "restore", second, program=programs["etcdutl"])
     with closing(new):
         new.start()
-        wait_until(lambda: answers(programs, new.client_port) == before, "etcd says the same")
+        health = [programs["etcdctl"], "--endpoints", new.client_url, ROOT, "endpoint", "health"]
+        wait_until(lambda: subprocess.call(health) == 0, "etcd serves")
+        assert answers(programs, new.client_port) == before
 
 
 def test_three_members_restore_one_file_and_form_a_cluster(tmp_path: Path) -> None:
