@@ -27,7 +27,7 @@ def _play(command: Sequence[str], first: int) -> dict[str, str]:
 
 @pytest.fixture(scope="module")
 def played(request: pytest.FixtureRequest) -> dict[str, Future[dict[str, str]] | str]:
-    """Return each selected client's results, or why it was not built. They play at once, since they mostly wait."""
+    """Return each selected client's results, or why it was not built. Dialogues mostly wait, so clients overlap."""
     selected = (
         x.callspec.params["language"]
         for x in request.session.items

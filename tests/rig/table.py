@@ -37,8 +37,8 @@ JUDGE = Judge(
     margins={"failed_calls": 40, "lost_leases": 4, "elections": 5, "pause": 8},
 )
 _WORKLOAD = Caller(interval=0.4, deadline=5, ttl=5, leases=4, replaces=True)
-#: Each event, how often it happens in a run without and with slow syncs, and the member that it hits, where the
-#: clients that know all start. Slow syncs make the costs scatter, so only they need many strikes.
+#: Each event, its strikes without and with slow syncs, and the member that it hits. The clients that know all members
+#: start at that member. Slow syncs make the costs scatter, so only those cells need many strikes.
 EVENTS = {
     "leader-killed": (KillLeader(), (5, 10), 0),
     "leader-frozen": (LoseMember("frozen"), (3, 5), 0),

@@ -72,7 +72,7 @@ def draw_incident(seed: int) -> Incident:
 
 
 class DeviceTrouble(Fault):
-    """Injects incidents into the devices that hold the data and the log output. After each, all accept writes."""
+    """Disturbs the devices with the data and the log output. After each incident, every member must accept writes."""
 
     row = 22
     extra = DEVICE_SEGMENTS
