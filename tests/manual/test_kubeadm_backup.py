@@ -118,11 +118,9 @@ class Node(ControlPlaneNode):
             member.end(ending)
 
     def type(self, script):
-        """Run commands on the node, where kubeadm only reads the data directory and there is no apiserver."""
+        """Run commands on the node, where there is no apiserver and kubeadm only fails if it sees a socket."""
         stub = self.directory / "kubeadm"
-        stub.write_text(
-            f"#!/bin/sh\nfind {shlex.quote(str(self.data))} ! -type d -exec cat {{}} +\n"
-        )
+        stub.write_text(f"#!/bin/sh\n! find {shlex.quote(str(self.data))} -type s | grep . >&2\n")
         stub.chmod(0o700)
         subprocess.run(
             ["bash", "-ec", f"curl() {{ :; }}; export -f curl\n{self.moved(script)}"],
