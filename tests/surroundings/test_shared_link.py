@@ -101,7 +101,8 @@ def crowd_reads(directory, kind, mbit, count, keys_count):
             client.put(key, os.urandom(VALUE_BYTES))
         while not wait([reading], 0.5).done:
             client.put(b"unrelated", b"")
-        reading.result()
+        # An error of grpcio cannot be pickled, so only its text can leave this process.
+        assert not reading.exception(), repr(reading.exception())
         assert not group.kills()
         return time.monotonic() - started
 
