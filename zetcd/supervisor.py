@@ -60,6 +60,7 @@ from zetcd.runtime.files.runtime_directory import DataDirectory, make_private_di
 from zetcd.runtime.listener_check import descriptor_problem
 from zetcd.runtime.mailbox import Address, ZmqMailbox, socket_path
 from zetcd.runtime.processes.crash_log import report_crash
+from zetcd.runtime.processes.process import process_age_seconds
 from zetcd.runtime.processes.service_notify import notify
 from zetcd.runtime.processes.shortage import ShortageWatch
 from zetcd.runtime.processes.spawner import EventKind, Spawner, SpawnerEvent
@@ -147,7 +148,7 @@ class Supervisor:
             context: the ZeroMQ context for the mailbox and the control socket.
             clock: the monotonic clock.
             signals: the file descriptor provided by `stop_signals`.
-            started_at: the process start time in seconds, according to ``clock``.
+            started_at: when the configuration was read, according to ``clock``.
             notify_socket: the service manager's notification socket, or an empty string if there is none.
         """
         now = clock.now()
@@ -281,7 +282,7 @@ class Supervisor:
             self._repair(now)
         self._perform(now)
         self._advance_stop(now)
-        self._record_readiness(now)
+        self._record_readiness()
         self._mailbox.flush()
         self._control.serve()
         if now >= self._next_sample:
@@ -491,7 +492,7 @@ class Supervisor:
 
     # --- readiness and status -------------------------------------------------------------------
 
-    def _record_readiness(self, now: float) -> None:
+    def _record_readiness(self) -> None:
         is_ready = self._plan is None and self._leader.leader != 0 and self._policy.is_ready()
         if is_ready and not self._is_ready:
             fields = {
@@ -504,7 +505,7 @@ class Supervisor:
             else:
                 if url := self._config.console_url():
                     fields["console"] = url
-                self._log.info("ready", seconds=round(now - self._started_at, 2), **fields)
+                self._log.info("ready", seconds=round(process_age_seconds(), 2), **fields)
                 telemetry.log_as_etcd(self._config, etcd_lines.ready(self._config))
             notify(self._notify_socket, "READY=1")
             self._was_ready = True

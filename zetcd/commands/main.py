@@ -7,6 +7,7 @@ from __future__ import annotations
 
 import os
 import sys
+import time
 from importlib import import_module
 from pathlib import Path
 from typing import TYPE_CHECKING, Final, NoReturn, cast
@@ -89,12 +90,16 @@ def supervise(config_file: Path | None, name: str | None, data_dir: str | None) 
         )
     with collector_paused():
         import_structlog_without_rich()
+        configured_at = time.monotonic()
         config = _load(config_file, given)
         warnings = _ignored_variables(config)
         from zetcd.commands.supervise import run_node  # noqa: PLC0415 - see the module's docstring
 
     notify_socket = os.environ.get("NOTIFY_SOCKET", "")
-    sys.exit(run_node(config, notify_socket=notify_socket, warnings=warnings).code)
+    ending = run_node(
+        config, notify_socket=notify_socket, warnings=warnings, configured_at=configured_at
+    )
+    sys.exit(ending.code)
 
 
 @main.command()

@@ -59,7 +59,6 @@ from zetcd.runtime.peers.tunnel import with_tunnel
 from zetcd.runtime.processes.mapped_code import load_mapped_code
 from zetcd.runtime.processes.process import (
     is_scheduling_forbidden,
-    process_age_seconds,
     raise_descriptor_limit,
     set_process_name,
 )
@@ -124,7 +123,7 @@ def supervise(
     ).code
 
 
-def run_node(
+def run_node(  # noqa: PLR0913 - all but the first are optional
     config: Config,
     *,
     program: ActorProgram = ACTORS,
@@ -132,6 +131,7 @@ def run_node(
     ignores_interrupt: bool = False,
     prepare: Callable[[Config], None] | None = None,
     warnings: Sequence[Problem] = (),
+    configured_at: float = 0.0,
 ) -> NodeExit:
     """Run a node until it stops. Return its exit code and the signal that stopped it, if any.
 
@@ -142,9 +142,10 @@ def run_node(
         ignores_interrupt: whether to ignore SIGINT and let the parent process stop this node with SIGTERM.
         prepare: a callback that is passed the configuration before the node opens any of its resources.
         warnings: additional warnings to log along with the configuration warnings.
+        configured_at: the monotonic time just before ``config`` was read, or 0 for now. The uptime counts from it.
     """
     require_asserts()
-    began = time.monotonic() - process_age_seconds()
+    began = configured_at or time.monotonic()
     try:
         telemetry.configure(config, actor="supervisor-0")
         log = telemetry.get_logger()

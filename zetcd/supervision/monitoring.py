@@ -17,6 +17,7 @@ from zetcd.messages.health import ClusterView
 from zetcd.messages.node import MetricsRequest, MetricsResponse, OverviewQuery
 from zetcd.messages.top import GatewayTraffic, TopQuery
 from zetcd.runtime.mailbox import Address
+from zetcd.runtime.processes.process import process_age_seconds
 from zetcd.supervision.health import NodeHealth, verdict_metrics
 from zetcd.supervision.metrics import archive_metrics, node_metrics
 from zetcd.supervision.node_status import NodeStatus
@@ -52,6 +53,7 @@ class Monitoring:
         self._config = config
         self._member = member
         self._send = send
+        self._forked_at = time.monotonic() - process_age_seconds()
         self.health = NodeHealth(config, notifies=notifies)
         self._overview = NodeOverview(
             config.name, member.processes.reported_samples, member.status, changed_settings(config)
@@ -115,7 +117,7 @@ class Monitoring:
         """Return the data needed to serve /metrics and /health/cluster."""
         status = self._member.status()
         assert status.verdict is not None
-        own = node_metrics(self._config, status.actors, status.uptime_seconds)
+        own = node_metrics(self._config, status.actors, time.monotonic() - self._forked_at)
         own += verdict_metrics(status.verdict) + self._member.repairs.metrics()
         samples = (*own, *archive_metrics(status), *self._member.processes.reported_samples())
         return MetricsResponse(request_id, samples, msgspec.json.encode(status.verdict))

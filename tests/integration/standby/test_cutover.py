@@ -38,6 +38,25 @@ def alarm(source, action):
     source.call("Maintenance/Alarm", request, pb.AlarmResponse, PATIENCE_SECONDS)
 
 
+def test_a_configuration_counts_as_edited_only_after_the_member_has_read_it(tmp_path):
+    cluster = Cluster(tmp_path, 1)
+    (node,) = cluster.nodes
+
+    def problems():
+        edited_at = node.config_path.stat().st_mtime
+        return [
+            e.code for e in readiness.config_edit_problems(node.config, edited_at, is_zetcd=False)
+        ]
+
+    # Like a container's entrypoint, the process writes the file before it becomes the member.
+    script = '"$1" -c "import pathlib; pathlib.Path(\'$0\').touch()"; exec "$@"'
+    node.prefix = ("sh", "-ec", script, str(node.config_path))
+    with cluster:
+        assert problems() == []
+        node.config_path.touch()
+        assert problems() == ["not-restarted"]
+
+
 def test_what_is_in_the_way_of_a_cutover_from_etcd(tmp_path, monkeypatch):
     flags = [f"--quota-backend-bytes={64 * 1024**2}"]
     with (
