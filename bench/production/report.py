@@ -68,4 +68,4 @@ def _overview_rows(cells: Mapping[Row, Sequence[str]]) -> Iterator[tuple[str, ..
     if parts.MEMORY in cells:
         yield ("Memory of a single member with few keys, MB", *cells[parts.MEMORY])
     if (command := parts.COMMAND_ROWS["put"]) in cells:
-        yield ("One `put` from the shell, with etcdctl or zetcdctl, ms", *cells[command])
+        yield ("One `put` to an idle member with etcdctl or zetcdctl, ms", *cells[command])
