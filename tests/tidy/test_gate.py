@@ -3,11 +3,14 @@
 import os
 import subprocess
 import sys
+from collections import Counter
 from pathlib import Path
 
 import psutil
 import pytest
 
+from tests.robustness.__main__ import totals_of
+from tests.robustness.round import Report, Verdict
 from tests.skips import ALLOWED
 from tests.waiting import wait_until
 from tools.suites import gate
@@ -21,6 +24,12 @@ flaky: ; @echo flaky >>ran; test -e mended
 edits: ; @echo >>Makefile
 hangs: ; @trap 'touch tidied' INT; setsid sleep 600 & sh -c "echo $$! >pid; exec sleep 600"
 """
+
+
+def rounds(**counts):
+    """Return the last line of `make robustness`, as the suite itself writes it."""
+    verdicts = (Verdict[name] for name in Counter(counts).elements())
+    return totals_of([Report(1, "a fault", 1, each) for each in verdicts])
 
 
 def commit():
@@ -47,12 +56,12 @@ def _repository(tmp_path, monkeypatch):
         (0, f"SKIPPED [1] a.py:1: {ALLOWED[0]}\n== 1 skipped in 61.00s (0:01:01) ==", NOT_RUN),
         (0, "SKIPPED [1] a.py:1: needs Go\n== 2 passed, 1 skipped in 1.00s ==", NOT_RUN),
         (0, "== 5 deselected in 1.00s ==", NOT_RUN),
-        (0, "0 passed, 0 failed, 2 void, 0 not available", NOT_RUN),
-        (0, "1 passed, 0 failed, 24 void, 0 not available", NOT_RUN),
-        (0, "12 passed, 0 failed, 12 void, 0 not available", NOT_RUN),
-        (0, "13 passed, 0 failed, 12 void, 0 not available", PASSED),
-        (0, "9 passed, 0 failed, 0 void, 1 not available", NOT_RUN),
-        (0, "10 passed, 0 failed, 1 void, 0 not available", PASSED),
+        (0, rounds(PASSED=0, VOID=2), NOT_RUN),
+        (0, rounds(PASSED=1, VOID=24), NOT_RUN),
+        (0, rounds(PASSED=12, VOID=12), NOT_RUN),
+        (0, rounds(PASSED=13, VOID=12), PASSED),
+        (0, rounds(PASSED=9, NOT_AVAILABLE=1), NOT_RUN),
+        (0, rounds(PASSED=10, VOID=1), PASSED),
         (2, "needs root\nmake: *** [Makefile:9: compare] Error 2", NOT_RUN),
         (2, "a cell is worse\nmake: *** [Makefile:9: compare] Error 1", FAILED),
         (2, "== 1 error in 1.00s ==\nmake: *** [Makefile:9: compare] Error 2", FAILED),

@@ -12,7 +12,7 @@ PASSED, FAILED, NOT_RUN = "passed", "FAILED", "could not run"
 _TOTALS = re.compile(
     r"^(?:=+ (.*) in \d+\.\d+s.* =+|(\d+ passed, .* not available))$", re.MULTILINE
 )
-_ROUNDS = re.compile(r"(\d+) passed, \d+ failed, (\d+) void")
+_ROUNDS = re.compile(r"(\d+) passed, \d+ FAILED, (\d+) void")
 _SKIP = re.compile(r"^SKIPPED \[\d+\] \S+ (.*)$", re.MULTILINE)
 
 
