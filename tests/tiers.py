@@ -26,6 +26,7 @@ COMPILED_UNITS = (
 #: the same time.
 _ORDER = (
     *QUICK_SUITES,
+    "surroundings",
     "protocol",
     "robustness",
     "compatibility",
@@ -59,7 +60,7 @@ _EVERY_TURN = (
     "test_operator_and_members_go_up_back_and_up_again",
     "test_a_control_plane_and_its_members_go_up_and_back",
 )
-TURNS = 5
+TURNS = 10
 #: Begins each line in which pytest names a story whose turn it is not.
 LEFT_OUT = "left out: "
 

@@ -49,7 +49,7 @@ class Suite(NamedTuple):
 
 
 LONG_SUITES = (
-    Suite("test-overlapping", 35, needs=(ROOT, DEVICES, *TOOLCHAINS)),
+    Suite("test-overlapping", 28, needs=(ROOT, DEVICES, *TOOLCHAINS)),
     Suite("test-compiled", 1),
     Suite("test-no-extension", 1),
     Suite("test-lowest", 1),
@@ -76,10 +76,10 @@ LONG_SUITES = (
     Suite("layouts", 3, "COUNT=2", (CGROUP_V1, DEVICES, "go")),
     Suite("lifecycle", 2, "COUNT=1"),
     Suite("lifecycle:SURROUNDINGS=random", 3, "COUNT=1", (ROOT, "ip", "cc")),
-    Suite("test-migration", 8, needs=(ROOT, "go")),
+    Suite("test-migration", 4, needs=(ROOT, "go")),
     Suite("cutovers", 2, "COUNT=3", ("go",)),
     Suite("failovers", 4, "COUNT=1", (REGIONS, "micromamba")),
-    Suite("test-setup", 18, needs=(SYSTEMD,)),
+    Suite("test-setup", 12, needs=(SYSTEMD,)),
     Suite("test-recovery", 7, needs=(SYSTEMD,)),
     Suite("setup-sequences", 3, "COUNT=1", (SYSTEMD,)),
     Suite("disasters", 4, "COUNT=3", (SYSTEMD,)),
@@ -92,7 +92,7 @@ LONG_SUITES = (
     Suite("test-install", 4, needs=TOOLCHAINS),
     Suite("test-compose", 5, needs=(*CONTAINERS, "patroni")),
     Suite("test-vm", 20, needs=(*CONTAINERS, "mmdebstrap", "qemu-system-x86_64")),
-    Suite("test-kubernetes", 40, f"TURN={__version__.split('.')[1]}", CONTAINERS),
+    Suite("test-kubernetes", 45, f"TURN={__version__.split('.')[1]}", CONTAINERS),
 )
 
 
