@@ -28,6 +28,13 @@ ROOT: Final = Path(__file__).parents[2]
 #: The cache of built programs. It is ignored by git and removed by `make clean`.
 PROGRAMS_DIR: Final = ROOT / ".go-programs"
 BUILD_SECONDS_MAX: Final = 1800
+#: Omitting debug information, and collecting the compiler's garbage less often, makes a first build an eighth cheaper.
+#: `.ci/run` builds the Go client with the same flags, so that the standard library is compiled only once.
+_GO_VARIABLES: Final = {
+    "GOFLAGS": "-trimpath -gcflags=all=-dwarf=false -ldflags=-w -buildvcs=false -mod=readonly",
+    "GOGC": "400",
+    "GOWORK": "off",
+}
 #: Fragments of the errors that Go prints when a module is not cached and cannot be downloaded.
 _UNREACHABLE: Final = (
     "dial tcp",
@@ -134,7 +141,7 @@ def build_program(name: str) -> Path:
             print(f"building {name} with Go, which can take minutes", file=sys.stderr)
             # Build under a temporary name, so that the final path never refers to an incomplete file.
             unfinished = built.with_name(f"{built.name}.{os.getpid()}")
-            arguments = ["-trimpath", *program.flags, "-o", str(unfinished), program.package]
+            arguments = [*program.flags, "-o", str(unfinished), program.package]
             _run_go(["build", *arguments], module)
             for old in PROGRAMS_DIR.glob(f"{name}-*"):
                 if old != unfinished:
@@ -166,7 +173,7 @@ def _run_go(arguments: list[str], directory: Path) -> str:
     done = subprocess.run(
         ["go", *arguments],
         cwd=directory,
-        env=os.environ | {"GOFLAGS": "-buildvcs=false -mod=readonly", "GOWORK": "off"},
+        env=os.environ | _GO_VARIABLES,
         capture_output=True,
         text=True,
         check=False,
