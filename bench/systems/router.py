@@ -18,7 +18,7 @@ import select
 import socket
 import sys
 import time
-from dataclasses import dataclass
+from dataclasses import dataclass, field
 from typing import Final
 
 _PACKET_BYTES_MAX: Final = 65_536
@@ -26,6 +26,9 @@ _PACKET_BYTES_MAX: Final = 65_536
 _BURST: Final = 64
 #: A rate-limited link drops packets that would be queued for longer than this, like a router with a full buffer.
 _QUEUE_SECONDS: Final = 0.2
+#: A full buffer still admits a packet of a connection that has had none admitted for this long. Otherwise, TCP's
+#: backoff can silence a connection for over a minute, and a member closes a connection that stalls for that long.
+_STARVED_SECONDS: Final = 10.0
 _SYN: Final = 0x02
 
 
@@ -52,6 +55,16 @@ class _Path:
     #: The time at which the most recently queued packet will have been transmitted.
     busy_until: float = 0.0
     carried_bytes: int = 0
+    #: The time at which the buffer last admitted a packet, keyed by its two ports.
+    admitted_at: dict[bytes, float] = field(default_factory=dict)
+
+    def admits(self, packet: bytes, now: float) -> bool:
+        """Decide whether the buffer of a rate-limited link takes a packet."""
+        ports = packet[(packet[0] & 15) * 4 :][:4]
+        is_starved = now > self.admitted_at.setdefault(ports, now) + _STARVED_SECONDS
+        if is_admitted := is_starved or self.busy_until <= now + _QUEUE_SECONDS:
+            self.admitted_at[ports] = now
+        return is_admitted
 
 
 class _Router:
@@ -107,7 +120,7 @@ class _Router:
         line, now = path.line, time.monotonic()
         if line.forgets_after and self._is_forgotten(packet, now, line.forgets_after):
             return
-        if self._rng.random() < line.loss or path.busy_until > now + _QUEUE_SECONDS:
+        if self._rng.random() < line.loss or (line.megabits and not path.admits(packet, now)):
             return
         sending = len(packet) * 8e-6 / line.megabits if line.megabits else 0.0
         path.busy_until = max(path.busy_until, now) + sending
