@@ -55,7 +55,7 @@ class _Path:
     #: The time at which the most recently queued packet will have been transmitted.
     busy_until: float = 0.0
     carried_bytes: int = 0
-    #: The time at which the buffer last admitted a packet, keyed by its two ports.
+    #: The time at which the buffer last admitted a packet of each connection, keyed by the connection's two ports.
     admitted_at: dict[bytes, float] = field(default_factory=dict)
 
     def admits(self, packet: bytes, now: float) -> bool:

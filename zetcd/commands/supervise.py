@@ -142,7 +142,7 @@ def run_node(  # noqa: PLR0913 - all but the first are optional
         ignores_interrupt: whether to ignore SIGINT and let the parent process stop this node with SIGTERM.
         prepare: a callback that is passed the configuration before the node opens any of its resources.
         warnings: additional warnings to log along with the configuration warnings.
-        configured_at: the monotonic time just before ``config`` was read, or 0 for now. The uptime counts from it.
+        configured_at: the uptime's start on the monotonic clock, just before ``config`` was read. 0 means now.
     """
     require_asserts()
     began = configured_at or time.monotonic()

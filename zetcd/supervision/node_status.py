@@ -79,7 +79,7 @@ class NodeStatus(msgspec.Struct, frozen=True):
     pid: int
     #: ``starting``, ``ready``, ``not ready`` (after having been ready) or ``stopping``.
     state: str
-    #: The time since the node read its configuration. A cutover compares it with the file's age.
+    #: The time since the node read its configuration. A cutover compares this time with the file's age.
     uptime_seconds: float
     #: ``leader``, ``follower``, ``candidate``, ``pre-candidate``, ``learner``, or empty if unknown.
     role: str
