@@ -15,7 +15,7 @@ unexport PYTHONDONTWRITEBYTECODE
 VENV := .venv
 BIN  := $(VENV)/bin
 PIP  := $(BIN)/python -m pip --disable-pip-version-check --quiet
-CODE := hatch_build.py zetcd tests tools protocol clients examples $(if $(wildcard bench/*.py),bench)
+CODE := hatch_build.py zetcd tests tools protocol clients examples charts $(if $(wildcard bench/*.py),bench)
 NODES ?= 3
 # The libraries of earlier builds, which all clones share. Only the wheel for this machine uses them.
 ZETCD_BUILD_CACHE ?= $(or $(XDG_CACHE_HOME),$(HOME)/.cache)/zetcd/libraries

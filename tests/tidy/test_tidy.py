@@ -330,10 +330,11 @@ CODE = [
     "command",
     [
         pytest.param(
-            ["ruff", "check", *CODE, "clients", "examples", "hatch_build.py"], id="ruff-check"
+            ["ruff", "check", *CODE, "clients", "examples", "charts", "hatch_build.py"],
+            id="ruff-check",
         ),
         pytest.param(
-            ["ruff", "format", "--check", *CODE, "clients", "examples", "hatch_build.py"],
+            ["ruff", "format", "--check", *CODE, "clients", "examples", "charts", "hatch_build.py"],
             id="ruff-format",
         ),
         pytest.param(["mypy", "zetcd"], id="mypy"),
