@@ -105,7 +105,7 @@ def _overview_rows(pair: Pair) -> Iterator[Row]:
             "Median pause of writes when the leader's process is killed, ms",
             *_pauses(pair, median),
         )
-        label = f"Calls that fail in {_label(pair)}, of clients that can use another member"
+        label = f"Calls that fail in {_label(pair)}, excluding clients that know only the leader"
         yield (label, *_failures(pair, slice(1, None)))
     elif case.is_outage:
         yield (

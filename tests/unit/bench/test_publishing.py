@@ -78,7 +78,7 @@ def test_the_manual_counts_the_failed_calls_of_each_client() -> None:
 def test_each_count_in_the_readme_says_whose_calls_it_counts() -> None:
     assert blocks_of(published())["overview"].splitlines() == [
         "| Median pause of writes when the leader's process is killed, ms | 200 | 200 |",
-        "| Calls that fail in 3 kills of the leader, of clients that can use another member | 0 | 0 |",
+        "| Calls that fail in 3 kills of the leader, excluding clients that know only the leader | 0 | 0 |",
         "| Calls that fail in a 60 s stall of the leader's disk, of all clients | 1 | 0 |",
         "| Median put with a delay of 100 ms on all disks, ms | 2.00 | 2.00 |",
     ]
