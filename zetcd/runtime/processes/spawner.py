@@ -209,14 +209,17 @@ class _Server:
         poll = select.poll()
         poll.register(self._link, select.POLLIN)
         poll.register(self._wake, select.POLLIN)
-        while True:
-            ready = {descriptor for descriptor, _ in poll.poll()}
-            if self._wake in ready:
-                with contextlib.suppress(BlockingIOError):
-                    os.read(self._wake, 4096)
-                self._reap()
-            if self._link.fileno() in ready and not self._serve_request():
-                return 0
+        # If the supervisor exits while a message is under way, the link is reset or broken instead of just closed.
+        with contextlib.suppress(ConnectionError):
+            while True:
+                ready = {descriptor for descriptor, _ in poll.poll()}
+                if self._wake in ready:
+                    with contextlib.suppress(BlockingIOError):
+                        os.read(self._wake, 4096)
+                    self._reap()
+                if self._link.fileno() in ready and not self._serve_request():
+                    break
+        return 0
 
     def _serve_request(self) -> bool:
         """Serve one request. Return False if the supervisor has exited."""

@@ -16,7 +16,14 @@ import pytest
 from tests import crashes
 from tests.unit.processes import is_gone
 from tests.waiting import wait_until
-from zetcd.runtime.processes.spawner import EventKind, Spawner, SpawnerDied, SpawnerEvent
+from zetcd.runtime.processes.spawner import (
+    _REQUEST,
+    EventKind,
+    Spawner,
+    SpawnerDied,
+    SpawnerEvent,
+    _RequestKind,
+)
 
 PATIENCE_SECONDS = 20.0
 
@@ -148,3 +155,19 @@ def test_close_ends_everything_and_reaps_the_spawner() -> None:
     spawner.close()
     wait_until(lambda: is_gone(forked.value), "the process is gone")
     assert not psutil.pid_exists(spawner.pid)
+
+
+@pytest.mark.parametrize("unread", ["event", "request"])
+def test_the_spawner_ends_quietly_if_the_supervisor_leaves_a_message_unread(unread: str) -> None:
+    spawner = Spawner.start(work)
+    if unread == "event":
+        spawner.spawn("wait", 1)
+        select.select([spawner], [], [], PATIENCE_SECONDS)
+    os.kill(spawner.pid, signal.SIGSTOP)
+    os.waitpid(spawner.pid, os.WUNTRACED)
+    if unread == "request":
+        spawner._link.send(_REQUEST.pack(_RequestKind.SPAWN, 1) + b"wait")
+    # A killed supervisor's descriptors close before the spawner gets its signal.
+    spawner._link.close()
+    os.kill(spawner.pid, signal.SIGCONT)
+    assert os.waitpid(spawner.pid, 0)[1] == 0
