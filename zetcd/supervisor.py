@@ -194,6 +194,8 @@ class Supervisor:
         self.stop_signal: signal.Signals | None = None
         #: The shutdown plan, or None until shutdown begins.
         self._plan: ShutdownPlan | None = None
+        #: The stop requests so far. One that is sent before its actor's `Hello` is lost, and must be sent again.
+        self._shutdowns: dict[Address, Shutdown] = {}
         self._stop_started_at = 0.0
         self._is_done = False
         self._shutdown_deadline = 0.0
@@ -332,6 +334,8 @@ class Supervisor:
         # The actor still has to open its files, which may be slow. It counts as running only after its first report.
         if self._repairing.part:
             self._send_repair_state(sender)
+        if sender in self._shutdowns:
+            self._mailbox.send(sender, self._shutdowns[sender])
 
     def _on_leader(self, info: LeaderInfo) -> None:
         self._leader = info
@@ -476,7 +480,9 @@ class Supervisor:
         if plan is None:
             return
         for request in plan.advance(now):
-            self._mailbox.send(Address(*request.actor), Shutdown(request.drain_seconds))
+            address = Address(*request.actor)
+            self._shutdowns[address] = Shutdown(request.drain_seconds)
+            self._mailbox.send(address, self._shutdowns[address])
         for key in plan.to_kill(now):
             process = self._processes.get(Address(*key))
             if process is not None and not process.is_kill_pending:

@@ -5,7 +5,8 @@
 
 At startup, each actor reads its instructions from ``<data-dir>/orders/<actor>``. With ``exit N``, it exits immediately.
 With ``stubborn``, it ignores stop requests. With ``silent``, it never sends a report. With ``slow``, it takes three
-seconds to open its files. All other actors run normally and record their stop requests in ``<data-dir>/stopped``.
+seconds to open its files. With ``late``, it connects only after another actor was asked to stop.
+All other actors run normally and record their stop requests in ``<data-dir>/stopped``.
 """
 
 from __future__ import annotations
@@ -75,6 +76,8 @@ def run_small_actor(config: Config, address: Address, incarnation: int) -> int:
         return int(order.split()[1])
     while order == "silent":
         time.sleep(60)
+    while order == "late" and not (data_dir / "stopped").exists():
+        time.sleep(0.01)
     mailbox = ZmqMailbox(
         config.pipe_dir(),
         address,

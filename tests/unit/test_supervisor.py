@@ -275,6 +275,17 @@ def test_an_actor_that_does_not_stop_is_killed(tmp_path: Path) -> None:
 
 
 @pytest.mark.slow
+def test_an_actor_that_connects_after_the_signal_is_asked_to_stop(tmp_path: Path) -> None:
+    node = SmallNode(tmp_path, "drain-seconds = 50.0")
+    node.order("gateway-0", "late")
+    node.start()
+    wait_until(lambda: node.state() and node.actor("etcd-gateway-0").state == "ready", "one runs")
+    node.signal(signal.SIGTERM)
+    assert node.wait() == ExitCode.OK
+    assert node.stopped()[:3] == ["etcd-gateway-0", "gateway-0", "raft-0"]
+
+
+@pytest.mark.slow
 def test_a_second_signal_stops_at_once(tmp_path: Path) -> None:
     node = SmallNode(tmp_path, "drain-seconds = 600.0")
     node.order("gateway-0", "stubborn")
