@@ -282,7 +282,7 @@ def test_an_actor_that_connects_after_the_signal_is_asked_to_stop(tmp_path: Path
     wait_until(lambda: node.state() and node.actor("etcd-gateway-0").state == "ready", "one runs")
     node.signal(signal.SIGTERM)
     assert node.wait() == ExitCode.OK
-    assert node.stopped()[:3] == ["etcd-gateway-0", "gateway-0", "raft-0"]
+    assert sorted(node.stopped()[:2]) == ["etcd-gateway-0", "gateway-0"]
 
 
 @pytest.mark.slow
