@@ -177,7 +177,7 @@ test-all: ## run everything that CI runs, in 30 to 60 minutes
 test-long: $(DEV) ## run the long suites, which take several hours, and list the commands that replay failures (SUITES="sim damage" DATE=today for new seeds)
 	@exec $(BIN)/python -m tools.suites.long --date "$(DATE)" $(SUITES)
 
-gate: $(DEV) $(if $(SHOW),,$(WHEEL)) ## check a release: `make compare` and a part of every long suite, as root; takes up to four and a half hours, and resumes if run again (PARTS="sim damage" ACCEPT=commit SHOW=1)
+gate: $(DEV) $(if $(SHOW),,$(WHEEL)) ## check a release: `make compare` and a part of every long suite, as root; takes about four hours, and resumes if run again (PARTS="sim damage" ACCEPT=commit SHOW=1)
 	@exec $(BIN)/python -m tools.suites.gate $(addprefix --accept ,$(ACCEPT)) $(if $(SHOW),--show) $(PARTS)
 
 long-suites: ## print the long suites that this machine's kernel can run, as a JSON array
@@ -212,7 +212,7 @@ fuzz-pipes: $(DEV) ## fuzz the C pipe implementation under sanitizers for ten mi
 mutants: $(DEV) ## inject known bugs into copies of the code and check that the simulator and tests catch them (MATCH=text JOBS=2)
 	@$(FORWARD)
 
-compare: $(DEV) $(BUILD) ## compare with the previous release for every event under every condition, as root; takes up to an hour, and resumes (CELL=leader-killed/slow-syncs SYSTEMS="0.10.0 0.9.0" COUNT=n SEED=n KEEP=1 FRESH=1)
+compare: $(DEV) $(BUILD) ## compare with the previous release for every event under every condition, as root; takes about half an hour, and resumes (CELL=leader-killed/slow-syncs SYSTEMS="0.10.0 0.9.0" COUNT=n SEED=n KEEP=1 FRESH=1)
 	@$(FORWARD)
 
 robustness: $(DEV) $(BUILD) ## inject faults into real clusters and check every guarantee (DRAW=20 ROW=3 ROUNDS=5 MATCH=text JSON=1 KEEP=1)

@@ -30,7 +30,7 @@ _ALL = (
     *LONG_SUITES,
     Suite("fresh", 4, "DEBIAN=trixie PYTEST=tests/datadriven", (ROOT, "debootstrap")),
     Suite("robustness:SURROUNDINGS=slow-syncs", 2, "ROW=2", ("cc",)),
-    Suite("compare", 50, needs=(CGROUP_V1, DEVICES, "go")),
+    Suite("compare", 25, needs=(CGROUP_V1, DEVICES, "go")),
 )
 #: The short parts come first, so that a mistake shows early.
 PARTS = tuple(sorted(_ALL, key=lambda part: part.minutes))

@@ -49,7 +49,7 @@ class Suite(NamedTuple):
 
 
 LONG_SUITES = (
-    Suite("test-overlapping", 28, needs=(ROOT, DEVICES, *TOOLCHAINS)),
+    Suite("test-overlapping", 26, needs=(ROOT, DEVICES, *TOOLCHAINS)),
     Suite("test-compiled", 1),
     Suite("test-no-extension", 1),
     Suite("test-lowest", 1),
