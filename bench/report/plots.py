@@ -153,7 +153,7 @@ def _latency_curve(axes: Axes, points: Sequence[CurvePoint]) -> None:
             axes.plot(rates, values, style, color=COLOURS[system], label=f"{system}, {name}")
     axes.axhline(LIMIT_MS, color="grey", linewidth=0.8)
     axes.minorticks_off()
-    axes.set_xticks([each for each in (100, 300, 1000, 3000, 10_000, 30_000) if each <= rates[-1]])
+    axes.set_xticks([each for each in (100, 1000, 10_000) if each <= rates[-1]])
     for axis in (axes.xaxis, axes.yaxis):
         axis.set_major_formatter("{x:,.0f}")
     axes.grid(alpha=0.3)

@@ -22,7 +22,7 @@ VARIANTS = {
     "flush": ", with slow flushes",
     "restart": ", with a restart",
     "idle": ", idle",
-    SATURATED: f", saturated by {SATURATION_FACTOR} times the load",
+    SATURATED: f", with {SATURATION_FACTOR} times the load",
 }
 _UNITS = {"ms": "ms", "iops": "IOPS", "MBps": "MB/s"}
 _Columns = Mapping[str, Callable[[SweepPoint], object]]

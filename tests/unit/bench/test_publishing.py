@@ -107,7 +107,7 @@ def test_every_latency_but_the_saturated_one_needs_a_third_of_the_cpu_idle() -> 
     rows = cells(blocks["slow-disks"]) + cells(blocks["cloud-disks"])
     assert len(refused) == 2 * (len(rows) - 1)
     assert "saturated" not in "".join(refused)
-    assert blocks["slow-disks"].count("saturated") == 1
+    assert blocks["slow-disks"].count("with 5 times the load") == 1
 
 
 def test_a_run_with_a_failure_is_not_published(root: Path) -> None:
