@@ -141,7 +141,7 @@ class Replicator:
             pass_to = self._pass_to()
             host = self._options.host_of(self._config.advertise_client_urls)
             with SourceClient(self._options, pass_to, host) as source:
-                while pass_to == self._pass_to():
+                while source.pass_to == self._pass_to():
                     failures = 0 if self._attempt(name, task, source, member) else failures + 1
                     sleep(max(pause, min(failures * _TICK_SECONDS / 2, 2.0)))
 
@@ -202,12 +202,11 @@ class Replicator:
     ) -> None:
         core = self._core
         raft = self._config.raft
-        pass_to = self._pass_to()
         joiner = RevisionAssembler(
             start, raft.peer_frame_bytes_max - raft.append_bytes_max - _ENVELOPE_BYTES
         )
         ttls, last_contact = _GrantedTtls(source), monotonic()
-        while generation == core.generation and pass_to == self._pass_to():
+        while generation == core.generation and source.pass_to == self._pass_to():
             with self._changed:
                 if core.is_full or not core.is_watch_behind:
                     last_contact = monotonic()

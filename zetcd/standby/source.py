@@ -139,6 +139,7 @@ class SourceClient:
             InvalidArgument: ``options`` specifies an invalid endpoint or an unusable file.
         """
         self._options = options
+        self.pass_to = pass_to
         addresses = [parse_web_address(each) for each in options.endpoints]
         has_tls = any(each.scheme == "https" for each in addresses)
         self._tls = _Certificates(options.tls) if has_tls else None

@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import shutil
+from concurrent.futures import ThreadPoolExecutor
 
 import pytest
 
@@ -12,6 +13,7 @@ from tests.integration.standby.queries import leases_of, logs_in, state_of, wait
 from tests.integration.standby.scene import Etcd, Standby
 from zetcd.commands.zetcdutl.main import run as zetcdutl
 from zetcd.gateway.etcd.proto import rpc_pb2 as pb
+from zetcd.standby.run import Replicator
 from zetcd.standby.source import SourceClient, SourceError
 
 pytestmark = [pytest.mark.integration, pytest.mark.timeout(1800)]
@@ -69,6 +71,18 @@ def test_three_members_with_tls_and_users_are_followed(tmp_path):
         etcd.wait_serving(etcd.members[0])
         etcd.client.put(b"/a", b"2")
         assert_equal(standby)
+
+
+def test_a_watch_ends_if_pass_to_changed_while_it_was_connecting(tmp_path):
+    with ThreadPoolExecutor() as threads, Etcd(tmp_path / "etcd") as etcd:
+        (node,), (member,) = Standby(tmp_path / "zetcd", etcd).nodes, etcd.members
+        with node.config_path.open("a") as file:
+            file.write(f'\n[standby]\npass-to = "127.0.0.1:{member.hidden_port}"\n')
+        replicator = Replicator(node.config, node.config_path, etcd.options)
+        with SourceClient(etcd.options, pass_to="") as outdated:
+            watch = threads.submit(replicator._watch, outdated, None)
+            wait_until(watch.done, "the watch gives up its route")
+        watch.result()
 
 
 def test_the_buffer_outlasts_a_compaction_and_a_source_that_does_not_fit_is_named(tmp_path, capsys):

@@ -108,7 +108,8 @@ def test_an_etcd_is_followed_through_pass_to_and_replaced(tmp_path, encrypted):
         with Standby(tmp_path / "zetcd", etcd, extra=encrypted) as standby:
             standby.pass_through()
             lease = follow(standby)
-            assert f"127.0.0.1:{etcd.members[0].hidden_port}" in standby.replicators[0].log()
+            direct, (replicator,) = etcd.members[0].hidden_url, standby.replicators
+            wait_until(lambda: direct in replicator.log(), "the replicator bypasses the member")
             assert "Now stop etcd" in take_over(standby, lease)
             etcd.kill()
             assert etcd.client.get(b"/a").kvs[0].value == b"new"
