@@ -131,8 +131,8 @@ class SourceClient:
 
         Args:
             options: the source's endpoints and credentials.
-            pass_to: the ``host:port`` of the source member on this machine. This address is tried first, even when
-                reconnecting, because all other routes to the source are closed while clients are paused.
+            pass_to: the ``host:port`` of the source member on this machine. This address is tried first, and again
+                after each other one, because all other routes to the source are closed while clients are paused.
             host: the host name in the local source member's certificate; see `SourceOptions.host_of`.
 
         Raises:

@@ -341,8 +341,9 @@ class Standby(Cluster):
         """Put each member in front of the corresponding etcd member, one machine at a time."""
         for node, member in zip(self.nodes, self.origin.members, strict=True):
             node.stop()
-            _put_in_front(node, member)
+            member.hide()
             self.origin.wait_serving(member)
+            _put_in_front(node, member)
             wait_until(lambda node=node: self.revision_of(node) > 0, f"{node.name} serves")
 
     def start_passing(self):
@@ -352,6 +353,7 @@ class Standby(Cluster):
         """
         self.seed()
         for number, member in enumerate(self.origin.members):
+            member.hide()
             _put_in_front(self.nodes[number], member)
             self.start_replicator(number)
         for member in self.origin.members:
@@ -373,7 +375,6 @@ class Standby(Cluster):
 
 
 def _put_in_front(node, member):
-    member.hide()
     text = node.config_path.read_text()
     text = text.replace(f':{node.client_port}"', f':{member.client_port}"')
     text += f'\n[standby]\npass-to = "127.0.0.1:{member.hidden_port}"\n'

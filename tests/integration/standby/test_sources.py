@@ -108,8 +108,8 @@ def test_an_etcd_is_followed_through_pass_to_and_replaced(tmp_path, encrypted):
         with Standby(tmp_path / "zetcd", etcd, extra=encrypted) as standby:
             standby.pass_through()
             lease = follow(standby)
-            direct, (replicator,) = etcd.members[0].hidden_url, standby.replicators
-            wait_until(lambda: direct in replicator.log(), "the replicator bypasses the member")
+            direct = f'"source": "{etcd.members[0].hidden_url}", "revision"'
+            wait_until(lambda: direct in standby.replicators[0].log(), "the watch is direct")
             assert "Now stop etcd" in take_over(standby, lease)
             etcd.kill()
             assert etcd.client.get(b"/a").kvs[0].value == b"new"
