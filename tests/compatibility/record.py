@@ -29,6 +29,7 @@ RELEASES: Final = {
     "0.9.0": "ca032bf3",
     "0.10.0": "9914aed5",
     "0.11.0": "19b8367a",
+    "0.12.0": "24c0792b",
 }
 PREVIOUS_RELEASE: Final = list(RELEASES)[-1]
 #: The releases that reject the current data formats.
