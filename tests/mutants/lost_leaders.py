@@ -6,8 +6,8 @@ from typing import Final
 
 from tests.mutants.mutant import Edit, Mutant, NamedTests, Seeds
 
-_BATCHING: Final = "zetcd/gateway/batching.py"
-_MESSAGES: Final = "zetcd/gateway/node_messages.py"
+_BATCHING: Final = "zetcd/gateway/writes/batching.py"
+_MESSAGES: Final = "zetcd/gateway/routing/node_messages.py"
 _NEW_TERM: Final = "        self._queues.record_leader(info)\n"
 _ADMIT_OLDER_TERM: Final = Edit(
     "zetcd/core/raft/raft.py",
@@ -15,7 +15,7 @@ _ADMIT_OLDER_TERM: Final = Edit(
     "if kind in (ForwardProposal, BoundProposal):",
 )
 _SEEDS: Final = Seeds(options=("--election",))
-_LOST_WRITES: Final = ("tests/unit/gateway/test_lost_writes.py",)
+_LOST_WRITES: Final = ("tests/unit/gateway/writes/test_lost_writes.py",)
 
 LOST_LEADERS: Final = (
     Mutant(

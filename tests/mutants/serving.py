@@ -6,10 +6,10 @@ from typing import Final
 
 from tests.mutants.mutant import Edit, Mutant, NamedTests, Seeds
 
-_GATE: Final = "zetcd/gateway/gate.py"
+_GATE: Final = "zetcd/gateway/admission/gate.py"
 _RULE: Final = "zetcd/health/serving.py"
 _STANDING: Final = "zetcd/actors/raft/health.py"
-_GATE_TESTS: Final = "tests/unit/gateway/test_gate.py"
+_GATE_TESTS: Final = "tests/unit/gateway/admission/test_gate.py"
 _RAFT_TESTS: Final = "tests/unit/actors/raft/test_health.py"
 
 
@@ -28,14 +28,14 @@ SERVING: Final = (
         "a read that was let through is served from a store that is rebuilt",
         (
             Edit(
-                "zetcd/gateway/read_server.py",
+                "zetcd/gateway/reads/read_server.py",
                 "and self._serving_state.obstacle(Requirement.READING) is not None",
                 "and False",
             ),
         ),
         NamedTests(
             (
-                "tests/unit/gateway/test_gate.py::test_a_read_keeps_its_index_while_the_store_is_rebuilt",
+                "tests/unit/gateway/admission/test_gate.py::test_a_read_keeps_its_index_while_the_store_is_rebuilt",
             ),
             "the store must be rebuilt while a read is waiting",
         ),
@@ -103,7 +103,9 @@ SERVING: Final = (
         "a member that has not applied a compaction raises NOSPACE for all",
         (
             Edit(
-                "zetcd/gateway/quota.py", "        if pending.is_confirmed:\n", "        if True:\n"
+                "zetcd/gateway/admission/quota.py",
+                "        if pending.is_confirmed:\n",
+                "        if True:\n",
             ),
         ),
         _named(
@@ -117,7 +119,7 @@ SERVING: Final = (
         "a member that is behind says that a downgrade has nothing to prepare",
         (
             Edit(
-                "zetcd/gateway/routing.py",
+                "zetcd/gateway/routing/router.py",
                 "elif pending.is_confirmed or request.action is DowngradeAction.VALIDATE:",
                 "elif True:",
             ),

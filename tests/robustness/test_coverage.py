@@ -19,7 +19,7 @@ from tests.robustness.history import Operation, parts_of
 from tests.robustness.varied_clients import DIALOGUE_REQUESTS
 from zetcd.api.calls import CALLS
 from zetcd.client.grpc.translation import WATCH
-from zetcd.gateway import checks
+from zetcd.gateway.admission import checks
 from zetcd.gateway.etcd.methods import etcd_methods
 from zetcd.messages import auth, browse, cluster, kv, lease, limits
 from zetcd.messages.fence import FenceRequest

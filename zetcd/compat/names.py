@@ -195,7 +195,8 @@ RENAMED = {
     "zetcd.gateway.auth.limit_accounts": "Rate=RateLimiter",
     "zetcd.gateway.auth.user_answers": "Question=AuthQuery answer=build_response",
     "zetcd.gateway.auth.written_bytes": "Payment=WriteCharge",
-    "zetcd.gateway.batching": "AGAIN_SECONDS=RETRY_SECONDS AskAgain=Resubmit BULKY_REQUEST_BYTES=HUGE_REQUEST_BYTES "
+    "zetcd.gateway.writes.batching": "AGAIN_SECONDS=RETRY_SECONDS AskAgain=Resubmit "
+    "BULKY_REQUEST_BYTES=HUGE_REQUEST_BYTES "
     "wants_user=is_missing_user",
     "zetcd.gateway.etcd.client_redirector": "TurningAway=ClientRedirector",
     "zetcd.gateway.etcd.debug": "Process=ProcessInfo pprof_answer=pprof_response vars_answer=vars_response",
@@ -210,27 +211,27 @@ RENAMED = {
     "zetcd.gateway.etcd.responses": "Responses=ResponseEncoder",
     "zetcd.gateway.etcd.unary": "Unary=UnaryMethod UnaryAsker=UnaryResponder",
     "zetcd.gateway.etcd.waiting_calls": "BULKY=HUGE",
-    "zetcd.gateway.gate": "Admitted=AdmitCallback Confirmed=ConfirmCallback Gate=ReadinessGate "
+    "zetcd.gateway.admission.gate": "Admitted=AdmitCallback Confirmed=ConfirmCallback Gate=ReadinessGate "
     "RESTS_ON_STATE=STATE_DEPENDENT_ERRORS can_move=can_redirect need_of=requirement_of "
     "passes_writes=can_bypass_writes unconfirmed=unconfirmed_error",
     "zetcd.gateway.gateway": "Gateway=ProtocolGateway",
-    "zetcd.gateway.lease_forwarder": "LeaderQuestions=LeaseForwarder "
+    "zetcd.gateway.forwarding.lease_forwarder": "LeaderQuestions=LeaseForwarder "
     "QUESTIONS_PER_MESSAGE_MAX=REQUESTS_PER_MESSAGE_MAX",
     "zetcd.gateway.native.replies": "TURN_BYTES_MAX=ITERATION_BYTES_MAX",
     "zetcd.gateway.native.watch_frames": "Dismiss=CloseSession",
-    "zetcd.gateway.node_messages": "NodeMessages=NodeMessageHandler",
+    "zetcd.gateway.routing.node_messages": "NodeMessages=NodeMessageHandler",
     "zetcd.gateway.pending": "INSIDE=INTERNAL_CREDENTIALS NOTHING=NO_CREDENTIALS ProvenUser=AuthenticatedUser "
     "TakesEncodedRanges=EncodedRangeRecipient begun_nothing=as_safe_to_retry",
-    "zetcd.gateway.read_server": "TURN_COST_MAX=ITERATION_COST_MAX",
+    "zetcd.gateway.reads.read_server": "TURN_COST_MAX=ITERATION_COST_MAX",
     "zetcd.gateway.reads.plain_size": "DowngradeRoom=DowngradeSpaceCheck",
     "zetcd.gateway.reads.records": "answer_about_users=read_auth_info",
     "zetcd.gateway.reads.turn": "Moment=RevisionBounds Turn=ReadIteration",
     "zetcd.gateway.reads.walk": "Walk=IndexScan",
     "zetcd.gateway.request_pipeline": "Service=RequestPipeline",
-    "zetcd.gateway.request_queues": "Destinations=RequestQueues Overviews=OverviewRequests",
-    "zetcd.gateway.routing": "Routing=RequestRouter",
-    "zetcd.gateway.timeouts": "EXPIRY_GRAIN_SECONDS=EXPIRY_RESOLUTION_SECONDS",
-    "zetcd.gateway.traffic": "Traffic=TrafficSampler",
+    "zetcd.gateway.routing.request_queues": "Destinations=RequestQueues Overviews=OverviewRequests",
+    "zetcd.gateway.routing.router": "Routing=RequestRouter",
+    "zetcd.gateway.routing.timeouts": "EXPIRY_GRAIN_SECONDS=EXPIRY_RESOLUTION_SECONDS",
+    "zetcd.gateway.top.traffic": "Traffic=TrafficSampler",
     "zetcd.gateway.transport.grpc": "Ending=CloseReason Sent=SendResult",
     "zetcd.gateway.transport.grpc.answers": "ANSWER_HEADERS=RESPONSE_HEADERS",
     "zetcd.gateway.transport.grpc.connection": "Reading=ReadProgress SMALL_ANSWER_FACTOR=SMALL_RESPONSE_FACTOR "
@@ -253,7 +254,7 @@ RENAMED = {
     "zetcd.gateway.watches.session": "Held=QueuedRequest",
     "zetcd.gateway.watches.watches": "MESSAGES_PER_TURN_MAX=MESSAGES_PER_ITERATION_MAX "
     "REQUESTS_PER_TURN_MAX=REQUESTS_PER_ITERATION_MAX UNANSWERED_MAX=OUTSTANDING_MAX",
-    "zetcd.gateway.write_check": "LASTING_SECONDS=SUSTAINED_SECONDS",
+    "zetcd.gateway.writes.write_check": "LASTING_SECONDS=SUSTAINED_SECONDS",
     "zetcd.health": "unknown=unknown_verdict",
     "zetcd.health.aside": "AsideRule=StepAsidePolicy Progress=MemberProgress serves=can_take_clients",
     "zetcd.health.distances": "Distances=PeerTimings",

@@ -14,7 +14,15 @@ How it works
         watch frames    → watch and back; events are decoded only for the etcd API
 
     `request_pipeline` is protocol-independent. It receives client requests through `submit`, and messages from other
-    actors through `step`. `native` implements the native protocol, and `etcd` implements the etcd API.
+    actors through `step`.
+
+The way of a request
+    transport, etcd, native     read it from a socket and decode it
+    admission                   checks that this member can serve it, and that it is valid
+    auth, audit, top            identify the caller and apply permissions and limits; record it; sample it
+    routing                     chooses one of the routes below, and brings back the answer or a timeout
+    writes, reads, forwarding   take it to the log, to the store, or to another actor
+    watches                     relays the watch actor's events
 
 Worked example
     Suppose that 100 clients send puts at the same time, and 30 of the frames arrive in the same event loop iteration.

@@ -5,12 +5,12 @@ from __future__ import annotations
 from collections import Counter
 from collections.abc import Iterable
 
+from zetcd.gateway.admission.gate import redirection_need
 from zetcd.gateway.audit.slow_requests import SlowRequests
-from zetcd.gateway.gate import redirection_need
 from zetcd.gateway.options import GatewayOptions
 from zetcd.gateway.pending import Replies
 from zetcd.gateway.request_pipeline import RequestPipeline
-from zetcd.gateway.traffic import TrafficSampler
+from zetcd.gateway.top.traffic import TrafficSampler
 from zetcd.gateway.watches.session import WatchSession
 from zetcd.gateway.watches.watches import Watches
 from zetcd.messages.base import Message

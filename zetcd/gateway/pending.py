@@ -116,7 +116,7 @@ class Pending:
         #: The user making the request, or None if no user has been identified (for example, when authentication is
         #: disabled).
         self.caller: Caller | None = None
-        #: The prefix of the request's write id (`zetcd.gateway.fencing`), or empty if the request cannot be fenced.
+        #: The prefix of the request's write id (`zetcd.gateway.writes.fencing`), or empty if it cannot be fenced.
         self.write_id_start = b""
         self.is_open = True
         #: Whether this member has applied all entries that were committed before the request arrived.

@@ -26,20 +26,20 @@ from zetcd.api.calls import is_served_by_etcd_learner
 from zetcd.common.version import LOG_VERSION_FENCES
 from zetcd.core.mvcc.backend import Backend
 from zetcd.errors import Unhealthy, ZetcdError
-from zetcd.gateway import checks
+from zetcd.gateway.admission import checks
+from zetcd.gateway.admission.gate import ReadinessGate, requirement_of
 from zetcd.gateway.auth.auth_interceptor import AuthInterceptor
 from zetcd.gateway.auth.limits import IsConnected, OpenWatches, is_never_open
-from zetcd.gateway.gate import ReadinessGate, requirement_of
-from zetcd.gateway.node_messages import NodeMessageHandler
 from zetcd.gateway.options import GatewayOptions
 from zetcd.gateway.pending import INTERNAL_CREDENTIALS, Pending, Replies
-from zetcd.gateway.read_rounds import ReadRounds
-from zetcd.gateway.request_queues import RequestQueues, ToApply, ToRaft
-from zetcd.gateway.routing import RequestRouter
-from zetcd.gateway.timeouts import Timeouts
-from zetcd.gateway.traffic import CALL_BYTES, TrafficSampler
+from zetcd.gateway.reads.read_rounds import ReadRounds
+from zetcd.gateway.routing.node_messages import NodeMessageHandler
+from zetcd.gateway.routing.request_queues import RequestQueues, ToApply, ToRaft
+from zetcd.gateway.routing.router import RequestRouter
+from zetcd.gateway.routing.timeouts import Timeouts
+from zetcd.gateway.top.traffic import CALL_BYTES, TrafficSampler
 from zetcd.gateway.transport.grpc.head import Head, is_own_client
-from zetcd.gateway.write_check import WriteCheck
+from zetcd.gateway.writes.write_check import WriteCheck
 from zetcd.health.serving import Obstacle, Requirement
 from zetcd.messages.base import Message
 from zetcd.messages.cluster import AlarmType, StatusRequest
@@ -151,12 +151,12 @@ class RequestPipeline:
     def _process(self, pending: Pending) -> None:
         """Process a request that the gate has admitted. Raise an error if the request is rejected."""
         if self.audit is not None and self.audit.backlog.is_blocked:
-            self.audit.admit(pending.request)
-        if self.limits.is_active and not self.limits.admit(pending):
+            self.audit.check_backlog(pending.request)
+        if self.limits.is_active and not self.limits.charge_request(pending):
             # The request will be rejected after a short delay.
             return
         if self.identity.is_enabled and self.authorizer.needs_authorization(pending.request):
-            self.auth_interceptor.admit(pending)
+            self.auth_interceptor.check_permission(pending)
         elif self.limits.is_active:
             # If this step is retried, the request must not be counted against the limits a second time.
             self.gate.run(self._dispatch, pending)

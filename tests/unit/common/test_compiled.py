@@ -140,7 +140,7 @@ def test_a_wheel_that_must_be_compiled_is_not_built_without_a_compiler(checkout:
 @pytest.mark.skipif(not shutil.which("cc"), reason="needs a C compiler")
 def test_a_build_is_not_disturbed_by_another_in_the_same_checkout(checkout: Path) -> None:
     project = checkout / "pyproject.toml"
-    few = 'compile = ["zetcd/common/varint.py", "zetcd/gateway/leader_absence.py"]'
+    few = 'compile = ["zetcd/common/varint.py", "zetcd/gateway/admission/leader_absence.py"]'
     project.write_text(
         re.sub(r"^compile = \[.*?^\]", few, project.read_text(), flags=re.MULTILINE | re.DOTALL)
     )

@@ -30,7 +30,7 @@ from zetcd.errors import (
     ValueProvided,
     ZetcdError,
 )
-from zetcd.gateway import batching
+from zetcd.gateway.writes import batching
 from zetcd.messages.base import Message
 from zetcd.messages.client import ErrorBody
 from zetcd.messages.cluster import (

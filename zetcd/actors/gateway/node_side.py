@@ -45,8 +45,8 @@ from zetcd.gateway.audit.backlog import AuditBacklog
 from zetcd.gateway.gateway import ProtocolGateway
 from zetcd.gateway.options import GatewayOptions
 from zetcd.gateway.pending import Credentials
-from zetcd.gateway.request_queues import ToApply, ToRaft
-from zetcd.gateway.traffic_report import report_of
+from zetcd.gateway.routing.request_queues import ToApply, ToRaft
+from zetcd.gateway.top.traffic_report import report_of
 from zetcd.gateway.watches.pacing import Pacing
 from zetcd.gateway.watches.watches import ToWatch
 from zetcd.messages.aside import StepAside, SyncStall

@@ -83,7 +83,7 @@ class Audit:
 
     # --- requests ---------------------------------------------------------------------------------
 
-    def admit(self, request: Message) -> None:
+    def check_backlog(self, request: Message) -> None:
         """Reject the request if it would have to be audited. This is called while the backlog is blocked.
 
         Raises:

@@ -15,12 +15,12 @@ from collections.abc import Callable
 from functools import partial
 
 from zetcd.errors import LimitReached, UserEmpty, ZetcdError
-from zetcd.gateway import checks
+from zetcd.gateway.admission import checks
+from zetcd.gateway.admission.gate import ReadinessGate, unconfirmed_error
 from zetcd.gateway.auth.authorizer import Authorizer, CallerCallback
 from zetcd.gateway.auth.budgets import Budgets
 from zetcd.gateway.auth.identity import Authenticator
 from zetcd.gateway.auth.limits import IsConnected, Limits, OpenWatches
-from zetcd.gateway.gate import ReadinessGate, unconfirmed_error
 from zetcd.gateway.options import GatewayOptions
 from zetcd.gateway.pending import Credentials, Pending, Replies, as_safe_to_retry
 from zetcd.messages.auth import Caller, UserAddRequest
@@ -73,7 +73,7 @@ class AuthInterceptor:
         if options.audit is not None:
             options.audit.user_of = self.identity.user_of
 
-    def admit(self, pending: Pending) -> None:
+    def check_permission(self, pending: Pending) -> None:
         """Admit or reject a request. A rejection may be delayed until this member has caught up."""
         then = partial(self._on_authorization, pending)
         self.authorizer.authorize_request(

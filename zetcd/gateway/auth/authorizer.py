@@ -22,8 +22,8 @@ from zetcd.core.apply.auth_tables import AuthTables
 from zetcd.core.auth import Permissions
 from zetcd.core.mvcc.backend import Backend, ReadTransaction
 from zetcd.errors import InvalidAuthToken, Timeout, UserEmpty, ZetcdError
+from zetcd.gateway.admission.gate import ReadinessGate, is_balanced_renewal, unconfirmed_error
 from zetcd.gateway.auth.identity import ANONYMOUS, Authenticator
-from zetcd.gateway.gate import ReadinessGate, is_balanced_renewal, unconfirmed_error
 from zetcd.gateway.pending import Credentials, as_safe_to_retry
 from zetcd.messages.auth import Caller
 from zetcd.messages.base import Message

@@ -36,12 +36,12 @@ from zetcd.core.apply.tables import load_lease
 from zetcd.core.mvcc.backend import Backend
 from zetcd.core.mvcc.prefix_map import PrefixMap
 from zetcd.errors import LimitReached, ZetcdError
+from zetcd.gateway.admission.checks import check_request
 from zetcd.gateway.auth.authorizer import Authorizer
 from zetcd.gateway.auth.budgets import Budgets
 from zetcd.gateway.auth.identity import Authenticator
 from zetcd.gateway.auth.limit_accounts import Account, RateLimiter
 from zetcd.gateway.auth.written_bytes import WriteCharge, WrittenBytes, has_copy
-from zetcd.gateway.checks import check_request
 from zetcd.gateway.pending import Credentials, Pending, Replies
 from zetcd.messages.base import Message
 from zetcd.messages.fence import FenceRequest
@@ -148,7 +148,7 @@ class Limits:
 
     # --- requests ---------------------------------------------------------------------------------
 
-    def admit(self, pending: Pending) -> bool:
+    def charge_request(self, pending: Pending) -> bool:
         """Return whether a request is within its rate limits. If it is not, reject it after a short delay.
 
         Raises:
@@ -180,7 +180,7 @@ class Limits:
                 self.refused_count += 1
                 raise refusal
 
-    def admit_write(self, pending: Pending) -> bool:
+    def charge_write(self, pending: Pending) -> bool:
         """Return whether an authorized write is within its write rate limits.
 
         If the write exceeds a limit, reject it after a short delay.
@@ -191,7 +191,7 @@ class Limits:
         payments = self._write_charges(
             self._matching_accounts(user, _keys_of(request) or ()), request
         )
-        # Every step of a multi-step call is charged, but the call can only be rejected up front, by `admit_call`.
+        # Every step of a multi-step call is charged, but the call can only be rejected up front, by `charge_call`.
         if pending.request_id >= 0:
             for rate, prefix, size in payments:
                 if rate.wait_seconds(now) > 0 or (rate.copies_count and has_copy(request, prefix)):
@@ -215,7 +215,7 @@ class Limits:
         self._refused_bytes += size
         empty.refusals_count += 1
 
-    def admit_call(
+    def charge_call(
         self, credentials: Credentials, request: Message, now: float, connection: int = 0
     ) -> None:
         """Admit a multi-step call, such as a lock, and charge for it as if it were ``request``.

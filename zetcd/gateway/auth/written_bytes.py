@@ -16,8 +16,8 @@ from typing import Final
 from zetcd.common.scalars import Revision
 from zetcd.core.mvcc.backend import Backend
 from zetcd.core.mvcc.view import View
+from zetcd.gateway.admission.checks import PUT_COST_BYTES
 from zetcd.gateway.auth.limit_accounts import RateLimiter
-from zetcd.gateway.checks import PUT_COST_BYTES
 from zetcd.gateway.pending import Pending
 from zetcd.messages.base import Message
 from zetcd.messages.client import UnaryResponse

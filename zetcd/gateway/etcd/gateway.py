@@ -21,9 +21,9 @@ from google.protobuf.message import DecodeError
 
 from zetcd.common.version import STORAGE_VERSION
 from zetcd.errors import NoLeader, RequestTooManyRequests, Stopped, Unhealthy, ZetcdError
+from zetcd.gateway.admission.checks import check_size
+from zetcd.gateway.admission.gate import can_bypass_writes, can_redirect, redirection_need
 from zetcd.gateway.audit.slow_requests import SlowRequests
-from zetcd.gateway.batching import SMALL_REQUEST_BYTES
-from zetcd.gateway.checks import check_size
 from zetcd.gateway.etcd.admission import Admission, needs_leader
 from zetcd.gateway.etcd.call_transport import CallSockets, SplitTransport
 from zetcd.gateway.etcd.client_redirector import (
@@ -50,12 +50,11 @@ from zetcd.gateway.etcd.statuses import malformed, status_of
 from zetcd.gateway.etcd.unary import COUNTED_AS, RECIPES, UnaryMethod, unary_methods
 from zetcd.gateway.etcd.waiting_calls import HUGE, LARGE, SMALL, WaitingCalls
 from zetcd.gateway.etcd.watch_calls import WatchCall, WatchCalls
-from zetcd.gateway.gate import can_bypass_writes, can_redirect, redirection_need
 from zetcd.gateway.gateway import ProtocolGateway
 from zetcd.gateway.options import GatewayOptions
 from zetcd.gateway.pending import Credentials, Pending, as_safe_to_retry
-from zetcd.gateway.request_queues import ToApply, ToRaft
-from zetcd.gateway.traffic import TrafficSampler
+from zetcd.gateway.routing.request_queues import ToApply, ToRaft
+from zetcd.gateway.top.traffic import TrafficSampler
 from zetcd.gateway.transport.grpc import (
     Call,
     Closed,
@@ -79,6 +78,7 @@ from zetcd.gateway.transport.http import (
 )
 from zetcd.gateway.watches.session import WatchSession
 from zetcd.gateway.watches.watches import ToWatch
+from zetcd.gateway.writes.batching import SMALL_REQUEST_BYTES
 from zetcd.health.aside import CATCHING_UP
 from zetcd.health.serving import Requirement
 from zetcd.messages.base import Message
@@ -329,7 +329,7 @@ class EtcdGateway(ProtocolGateway):
         """Count a multi-step call against the limits, and raise an error if any limit is exceeded."""
         counted = self._counted_as[call.head.method](call.message)
         try:
-            self.service.limits.admit_call(
+            self.service.limits.charge_call(
                 call.head, counted, self._now, self._connection_of(call.token)
             )
         except ZetcdError as error:

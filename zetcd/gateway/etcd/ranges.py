@@ -48,7 +48,7 @@ from zetcd.gateway.pending import (
     Pending,
     RangeStreamRecipient,
 )
-from zetcd.gateway.traffic import TrafficSampler
+from zetcd.gateway.top.traffic import TrafficSampler
 from zetcd.gateway.transport.grpc import GrpcStatus
 from zetcd.gateway.transport.http import HTTP_TOKENS
 from zetcd.messages.base import Message

@@ -25,7 +25,7 @@ from zetcd.gateway.etcd.replies import Recipient
 from zetcd.gateway.etcd.responses import ResponseEncoder
 from zetcd.gateway.etcd.statuses import status_of
 from zetcd.gateway.pending import Pending
-from zetcd.gateway.traffic import TrafficSampler
+from zetcd.gateway.top.traffic import TrafficSampler
 from zetcd.messages.base import Message
 from zetcd.messages.cluster import HashKVRequest, StatusRequest
 from zetcd.messages.kv import DeleteRangeRequest, PutRequest, RangeRequest, RangeResponse

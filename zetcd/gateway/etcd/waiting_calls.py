@@ -10,9 +10,9 @@ from __future__ import annotations
 from collections import OrderedDict
 from typing import Final
 
-from zetcd.gateway.batching import HUGE_REQUEST_BYTES, SMALL_REQUEST_BYTES
 from zetcd.gateway.transport.grpc import Call, Transport, connection_of
 from zetcd.gateway.transport.http import HTTP_TOKENS, HttpTransport
+from zetcd.gateway.writes.batching import HUGE_REQUEST_BYTES, SMALL_REQUEST_BYTES
 
 #: The memory overhead of a call, in addition to its message.
 _CALL_BYTES: Final = 512

@@ -30,9 +30,8 @@ from zetcd.errors import (
     UnsupportedVersion,
     ZetcdError,
 )
+from zetcd.gateway.admission.gate import can_bypass_writes, can_redirect
 from zetcd.gateway.audit.slow_requests import SlowRequests
-from zetcd.gateway.fencing import INDEX_PING, new_secret, write_id_start
-from zetcd.gateway.gate import can_bypass_writes, can_redirect
 from zetcd.gateway.gateway import ProtocolGateway
 from zetcd.gateway.native.lenient import LenientDecoder
 from zetcd.gateway.native.replies import NativeReplies, error_frame, goaway_frame
@@ -40,10 +39,11 @@ from zetcd.gateway.native.session import Session
 from zetcd.gateway.native.watch_frames import WATCH_PING, Disconnect, SocketBytes, WatchFrames
 from zetcd.gateway.options import GatewayOptions
 from zetcd.gateway.pending import Pending, as_safe_to_retry
-from zetcd.gateway.request_queues import ToApply, ToRaft
-from zetcd.gateway.traffic import TrafficSampler
+from zetcd.gateway.routing.request_queues import ToApply, ToRaft
+from zetcd.gateway.top.traffic import TrafficSampler
 from zetcd.gateway.watches.session import WatchSession
 from zetcd.gateway.watches.watches import ToWatch
+from zetcd.gateway.writes.fencing import INDEX_PING, new_secret, write_id_start
 from zetcd.messages.base import Message
 from zetcd.messages.client import (
     BUDGETS,

@@ -15,11 +15,11 @@ from zetcd.errors import ZetcdError
 from zetcd.gateway.audit.audit import Audit
 from zetcd.gateway.audit.slow_requests import SlowRequests
 from zetcd.gateway.auth.failure_log import FailureLog
-from zetcd.gateway.fencing import INDEX_PING
 from zetcd.gateway.native.session import Session
 from zetcd.gateway.pending import Pending
 from zetcd.gateway.reads.long_lists import LARGE_BYTES, chunks_of, large_response
-from zetcd.gateway.traffic import TrafficSampler
+from zetcd.gateway.top.traffic import TrafficSampler
+from zetcd.gateway.writes.fencing import INDEX_PING
 from zetcd.messages.auth import AuthenticateResponse
 from zetcd.messages.base import Message
 from zetcd.messages.client import ErrorBody, FrameType, GoAway, UnaryResponse, pack_frame

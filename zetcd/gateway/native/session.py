@@ -62,7 +62,8 @@ class Session:
         #: The client's address without the port, or empty if unknown.
         self.address = ""
         self.is_open = True
-        #: The fencing state, which is empty unless the session's writes can be fenced. See `zetcd.gateway.fencing`.
+        #: The fencing state, which is empty unless the session's writes can be fenced.
+        #: See `zetcd.gateway.writes.fencing`.
         self.fence_secret = b""
         self.write_id_start = b""
         #: The token of the logged-in user, or empty if there is none.

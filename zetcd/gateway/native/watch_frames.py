@@ -13,7 +13,7 @@ from typing import Final
 from zetcd.common.scalars import WatchID
 from zetcd.core.watch.budget import SHARE_BYTES_MIN
 from zetcd.errors import BadFrame, ClientTooSlow, NoLeader, ZetcdError
-from zetcd.gateway.checks import check_request
+from zetcd.gateway.admission.checks import check_request
 from zetcd.gateway.native.replies import error_frame
 from zetcd.gateway.native.session import OUTBOX_BYTES_MAX, OUTBOX_FRAMES_MAX, Session
 from zetcd.gateway.watches.body import WatchBody

@@ -1,5 +1,5 @@
-"""Handlers for the reads that a gateway serves from its store. Each is a generator that runs in short steps.
+"""The route of reads, which a gateway serves from its own store.
 
-`zetcd.gateway.read_server` drives the generators. It decides which one runs next and gives each step a fresh view of
-the store.
+`read_rounds` makes a read linearizable, `read_queue` decides which read runs next, and `read_server` gives each step a
+fresh view of the store. The other modules hold the handlers. Each is a generator that runs in short steps.
 """

@@ -232,9 +232,9 @@ def test_required_lines_are_kept_and_requests_are_refused_until_they_are_written
     assert audit.take(2.0) == batch
     assert audit.backlog.is_blocked
     with pytest.raises(CannotAudit):
-        audit.admit(PUT)
-    audit.admit(GET)
-    audit.admit(LeaseKeepAliveRequest(1))
+        audit.check_backlog(PUT)
+    audit.check_backlog(GET)
+    audit.check_backlog(LeaseKeepAliveRequest(1))
     audit.backlog.written()
     assert not audit.backlog.is_blocked
 

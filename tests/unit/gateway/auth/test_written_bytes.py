@@ -87,17 +87,17 @@ def test_a_copy_pays_for_the_known_value_before_its_result() -> None:
 def test_a_call_pays_with_its_steps_and_is_refused_only_at_its_start() -> None:
     limits, now = limited(10).gateway.service.limits, 1000.0
     for _ in range(2):
-        limits.admit_call(NO_CREDENTIALS, LARGE, now)
+        limits.charge_call(NO_CREDENTIALS, LARGE, now)
     for step in (-1, -2):
-        assert limits.admit_write(Pending(None, step, LARGE, started=now, deadline=now + 1))
+        assert limits.charge_write(Pending(None, step, LARGE, started=now, deadline=now + 1))
     with pytest.raises(RateLimited):
-        limits.admit_call(NO_CREDENTIALS, SMALL, now)
+        limits.charge_call(NO_CREDENTIALS, SMALL, now)
 
 
 def test_a_refusal_comes_before_the_deadline_of_a_grpc_client() -> None:
     limits, now = limited(10).gateway.service.limits, 1000.0
     first, second = (Pending(None, each, LARGE, started=now, deadline=now + 7) for each in (1, 2))
     second.client_deadline = now + 0.05
-    assert limits.admit_write(first)
-    assert not limits.admit_write(second)
+    assert limits.charge_write(first)
+    assert not limits.charge_write(second)
     assert limits.wake_at() < second.client_deadline

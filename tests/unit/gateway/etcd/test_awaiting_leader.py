@@ -12,12 +12,12 @@ from zetcd.errors import (
     WaitedForLeader,
     ZetcdError,
 )
-from zetcd.gateway import batching
 from zetcd.gateway.etcd.outbox import Outbox
 from zetcd.gateway.etcd.replies import EtcdReplies
 from zetcd.gateway.pending import Pending
 from zetcd.gateway.request_pipeline import RequestPipeline
 from zetcd.gateway.transport.grpc import Transport
+from zetcd.gateway.writes import batching
 from zetcd.messages.base import Message
 from zetcd.messages.codec import decoder_of
 from zetcd.messages.kv import PutRequest, RangeResponse

@@ -24,7 +24,7 @@ from zetcd.gateway.etcd.proto import rpc_pb2 as pb
 from zetcd.gateway.etcd.ranges import RangeResponder
 from zetcd.gateway.etcd.responses import ResponseEncoder
 from zetcd.gateway.pending import Pending
-from zetcd.gateway.traffic import TrafficSampler
+from zetcd.gateway.top.traffic import TrafficSampler
 from zetcd.gateway.transport.http.json_messages import to_json
 from zetcd.messages.base import Message
 from zetcd.messages.kv import (

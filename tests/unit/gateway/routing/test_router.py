@@ -1,6 +1,6 @@
 from __future__ import annotations
 
-from zetcd.gateway.routing import LEASE_ID_MAX, LeaseIDs
+from zetcd.gateway.routing.router import LEASE_ID_MAX, LeaseIDs
 
 
 def test_ids_are_positive_and_differ_over_members_incarnations_and_time() -> None:

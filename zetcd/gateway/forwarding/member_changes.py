@@ -31,7 +31,7 @@ from zetcd.errors import (
     UnknownOutcome,
     error_of,
 )
-from zetcd.gateway.gate import ReadinessGate
+from zetcd.gateway.admission.gate import ReadinessGate
 from zetcd.gateway.options import GatewayOptions
 from zetcd.gateway.pending import Pending, Replies, as_safe_to_retry
 from zetcd.messages.base import Message

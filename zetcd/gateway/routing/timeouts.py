@@ -15,10 +15,10 @@ from zetcd.errors import (
     WaitedForLeader,
     ZetcdError,
 )
-from zetcd.gateway import checks
-from zetcd.gateway.batching import is_physical_compaction
+from zetcd.gateway.admission import checks
 from zetcd.gateway.pending import Pending, RangeStreamRecipient, Replies, as_safe_to_retry
-from zetcd.gateway.request_queues import RequestQueues
+from zetcd.gateway.routing.request_queues import RequestQueues
+from zetcd.gateway.writes.batching import is_physical_compaction
 from zetcd.health.serving import Requirement
 from zetcd.messages.base import Message
 from zetcd.messages.cluster import MemberAddRequest, MoveLeaderRequest

@@ -12,11 +12,11 @@ from tests.unit.gateway.etcd.stage import EtcdStage
 from tests.unit.gateway.stage import ALICE, BOB, NODE, TERM, Stage
 from tests.unit.gateway.watches.stage import GrpcStage, NativeStage, create
 from zetcd.errors import PermissionDenied, UserEmpty
-from zetcd.gateway import traffic_report
 from zetcd.gateway.auth.failure_log import FailureLog
 from zetcd.gateway.etcd.proto import rpc_pb2 as pb
 from zetcd.gateway.pending import Pending
-from zetcd.gateway.traffic import CALL_BYTES, TrafficSampler, _put_key
+from zetcd.gateway.top import traffic_report
+from zetcd.gateway.top.traffic import CALL_BYTES, TrafficSampler, _put_key
 from zetcd.health.top import from_json
 from zetcd.health.top.flows import sum_by_key, total_of
 from zetcd.messages.kv import PutRequest, RangeRequest, TxnRequest

@@ -36,9 +36,9 @@ from zetcd.core.mvcc.recent import RecentKeys
 from zetcd.core.mvcc.state import StoreState, load_state
 from zetcd.core.mvcc.view import View
 from zetcd.errors import Compacted, PermissionDenied, ZetcdError
+from zetcd.gateway.admission.gate import ReadinessGate
 from zetcd.gateway.auth import user_answers
 from zetcd.gateway.auth.authorizer import Authorizer
-from zetcd.gateway.gate import ReadinessGate
 from zetcd.gateway.options import GatewayOptions
 from zetcd.gateway.pending import (
     INTERNAL_CREDENTIALS,
@@ -47,9 +47,9 @@ from zetcd.gateway.pending import (
     Pending,
     Replies,
 )
-from zetcd.gateway.read_queue import ReadQueue, RunningRead
 from zetcd.gateway.reads import children, ranges, records, search, sizes
 from zetcd.gateway.reads.plain_size import DowngradeSpaceCheck
+from zetcd.gateway.reads.read_queue import ReadQueue, RunningRead
 from zetcd.gateway.reads.standby import RoleReads, list_granted_ttls, list_users
 from zetcd.gateway.reads.turn import ReadIteration, RevisionBounds, Slices
 from zetcd.health.serving import Requirement

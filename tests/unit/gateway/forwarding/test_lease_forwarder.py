@@ -2,7 +2,7 @@ from __future__ import annotations
 
 from tests.unit.gateway.stage import NODE, Stage
 from zetcd.errors import RequestTooManyRequests, UnknownError
-from zetcd.gateway.lease_forwarder import OPEN_SECONDS, REQUESTS_PER_MESSAGE_MAX
+from zetcd.gateway.forwarding.lease_forwarder import OPEN_SECONDS, REQUESTS_PER_MESSAGE_MAX
 from zetcd.messages.codec import encode
 from zetcd.messages.kv import ResponseHeader
 from zetcd.messages.lease import LeaseKeepAliveRequest, LeaseKeepAliveResponse

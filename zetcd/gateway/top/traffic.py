@@ -15,8 +15,8 @@ from collections import deque
 from typing import Final
 
 from zetcd.api.calls import CALLS, RateLimitScope, kinds_with
+from zetcd.gateway.admission.checks import PUT_COST_BYTES
 from zetcd.gateway.auth.failure_log import FailureLog
-from zetcd.gateway.checks import PUT_COST_BYTES
 from zetcd.gateway.pending import Credentials, Pending
 from zetcd.health.top.flows import Source, add, prefix_of
 from zetcd.health.top.write_history import WriteHistory

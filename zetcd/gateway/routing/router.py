@@ -15,13 +15,13 @@ from zetcd.common.version import LOG_VERSION_STANDBY
 from zetcd.core.auth import has_budget, is_extended
 from zetcd.core.membership.cluster_version import proposal_for, would_convert
 from zetcd.errors import CannotEncrypt, NotCapable, Unhealthy
-from zetcd.gateway import checks
-from zetcd.gateway.fencing import fence_of
-from zetcd.gateway.gate import Step
+from zetcd.gateway.admission import checks
+from zetcd.gateway.admission.gate import Step
 from zetcd.gateway.options import GatewayOptions
 from zetcd.gateway.pending import Pending, Replies
 from zetcd.gateway.reads.pages import check_page
-from zetcd.gateway.request_queues import RequestQueues
+from zetcd.gateway.routing.request_queues import RequestQueues
+from zetcd.gateway.writes.fencing import fence_of
 from zetcd.messages.auth import (
     AuthChange,
     AuthEnableRequest,
@@ -250,7 +250,7 @@ class RequestRouter:
             checks.check_versions(pending.request, self._queues.members)
         if self._queues.members.write_refusal:
             raise CannotEncrypt(self._queues.members.write_refusal)
-        if not self._limits.is_active or self._limits.admit_write(pending):
+        if not self._limits.is_active or self._limits.charge_write(pending):
             self._queues.proposals.add(pending)
 
     def _range(self, pending: Pending) -> None:

@@ -5,7 +5,7 @@ from __future__ import annotations
 import pytest
 
 from zetcd.errors import NotCapable
-from zetcd.gateway.checks import check_versions
+from zetcd.gateway.admission.checks import check_versions
 from zetcd.messages.auth import RoleAddRequest
 from zetcd.messages.cluster import Member
 from zetcd.messages.kv import PutRequest, PutTTLRequest

@@ -14,13 +14,13 @@ from zetcd.errors import (
     TimeoutWaitAppliedIndex,
     ZetcdError,
 )
-from zetcd.gateway.gate import Confirmation
-from zetcd.gateway.leader_absence import LeaderAbsence
+from zetcd.gateway.admission.gate import Confirmation
+from zetcd.gateway.admission.leader_absence import LeaderAbsence
 from zetcd.gateway.options import GatewayOptions
 from zetcd.gateway.pending import Pending, Replies
-from zetcd.gateway.request_queues import RequestQueues, ToApply, ToRaft
-from zetcd.gateway.routing import RequestRouter
-from zetcd.gateway.timeouts import Timeouts
+from zetcd.gateway.routing.request_queues import RequestQueues, ToApply, ToRaft
+from zetcd.gateway.routing.router import RequestRouter
+from zetcd.gateway.routing.timeouts import Timeouts
 from zetcd.health.serving import Requirement
 from zetcd.messages.auth import AuthenticateRequest
 from zetcd.messages.base import Message

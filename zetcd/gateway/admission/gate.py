@@ -39,7 +39,7 @@ from zetcd.gateway.pending import (
     Replies,
     as_safe_to_retry,
 )
-from zetcd.gateway.read_rounds import ReadRounds
+from zetcd.gateway.reads.read_rounds import ReadRounds
 from zetcd.gateway.transport.grpc.head import Head, is_clientv3
 from zetcd.health.serving import Obstacle, Requirement, ServingState
 from zetcd.messages.base import Message

@@ -13,11 +13,11 @@ from typing import Final
 
 from zetcd.core.mvcc.backend import BackendSize
 from zetcd.errors import NoSpace, NotCapable
-from zetcd.gateway.checks import PUT_COST_BYTES
+from zetcd.gateway.admission.checks import PUT_COST_BYTES
 from zetcd.gateway.options import GatewayOptions
 from zetcd.gateway.pending import Pending
-from zetcd.gateway.read_server import ReadServer
 from zetcd.gateway.reads.plain_size import DowngradeSpaceCheck
+from zetcd.gateway.reads.read_server import ReadServer
 from zetcd.messages.cluster import AlarmAction, AlarmMember, AlarmRequest, AlarmType
 
 #: Interval between store size measurements.

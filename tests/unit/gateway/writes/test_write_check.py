@@ -19,7 +19,7 @@ from zetcd.errors import (
 from zetcd.gateway.audit.audit import Audit
 from zetcd.gateway.audit.backlog import AuditBacklog
 from zetcd.gateway.pending import Pending
-from zetcd.gateway.write_check import IDLE_SECONDS
+from zetcd.gateway.writes.write_check import IDLE_SECONDS
 from zetcd.health.verdict.evidence import Cause
 from zetcd.messages.kv import PutRequest, RangeRequest
 from zetcd.messages.node import LeaderInfo, ProposeRefused, Role

@@ -6,7 +6,7 @@ import pytest
 
 from tests.unit.gateway.stage import ALICE, BOB, Stage, options_of
 from zetcd.errors import Compacted, FutureRev
-from zetcd.gateway.read_server import ITERATION_COST_MAX
+from zetcd.gateway.reads.read_server import ITERATION_COST_MAX
 from zetcd.messages.base import Message
 from zetcd.messages.client import ErrorBody, FrameHeader, FrameType, pack_frame
 from zetcd.messages.cluster import (

@@ -16,8 +16,8 @@ from typing import Final
 import msgspec
 
 from zetcd.errors import UnknownError
-from zetcd.gateway.batching import CALLERS_MAX, Resubmit, callers_of, is_missing_user
 from zetcd.gateway.pending import Pending, Replies
+from zetcd.gateway.writes.batching import CALLERS_MAX, Resubmit, callers_of, is_missing_user
 from zetcd.messages.base import Message
 from zetcd.messages.client import ErrorBody
 from zetcd.messages.codec import decoder_of, encode

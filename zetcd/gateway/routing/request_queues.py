@@ -5,20 +5,20 @@ from __future__ import annotations
 from collections.abc import Callable
 from typing import cast
 
+from zetcd.gateway.admission.gate import ReadinessGate
+from zetcd.gateway.admission.quota import Quota
 from zetcd.gateway.auth.auth_interceptor import AuthInterceptor
 from zetcd.gateway.auth.authorizer import Authorizer
 from zetcd.gateway.auth.logins import Logins
-from zetcd.gateway.batching import ProposalQueue
-from zetcd.gateway.gate import ReadinessGate
-from zetcd.gateway.lease_forwarder import LeaseForwarder
-from zetcd.gateway.maintenance import Maintenance
-from zetcd.gateway.member_changes import MemberChanges
+from zetcd.gateway.forwarding.lease_forwarder import LeaseForwarder
+from zetcd.gateway.forwarding.maintenance import Maintenance
+from zetcd.gateway.forwarding.member_changes import MemberChanges
 from zetcd.gateway.options import GatewayOptions
 from zetcd.gateway.pending import Pending, Replies
-from zetcd.gateway.quota import Quota
-from zetcd.gateway.read_rounds import ReadRounds
-from zetcd.gateway.read_server import ReadServer
-from zetcd.gateway.top_requests import TopRequests
+from zetcd.gateway.reads.read_rounds import ReadRounds
+from zetcd.gateway.reads.read_server import ReadServer
+from zetcd.gateway.top.top_requests import TopRequests
+from zetcd.gateway.writes.batching import ProposalQueue
 from zetcd.messages.browse import OverviewRequest, OverviewResponse
 from zetcd.messages.cluster import StatusRequest
 from zetcd.messages.kv import ResponseHeader

@@ -20,7 +20,7 @@ from zetcd.errors import CannotAudit, CannotEncrypt, Code, RetryClass, Timeout, 
 from zetcd.gateway.audit.lines import is_read
 from zetcd.gateway.options import GatewayOptions
 from zetcd.gateway.pending import Pending
-from zetcd.gateway.request_queues import RequestQueues
+from zetcd.gateway.routing.request_queues import RequestQueues
 from zetcd.health.serving import Obstacle, Requirement
 from zetcd.health.verdict.evidence import Cause
 from zetcd.messages.kv import DeleteRangeRequest, PutRequest, PutTTLRequest, TxnRequest

@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 from zetcd.gateway.pending import Pending
-from zetcd.gateway.read_queue import RETRY_SECONDS, ReadQueue, RunningRead
+from zetcd.gateway.reads.read_queue import RETRY_SECONDS, ReadQueue, RunningRead
 from zetcd.messages.kv import RangeRequest
 
 MIB = 1 << 20

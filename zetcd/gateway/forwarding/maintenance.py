@@ -26,7 +26,7 @@ from zetcd.errors import (
 )
 from zetcd.gateway.options import GatewayOptions
 from zetcd.gateway.pending import Pending, Replies
-from zetcd.gateway.read_server import ReadServer
+from zetcd.gateway.reads.read_server import ReadServer
 from zetcd.gateway.transport.grpc.head import Head, is_own_client, parse_timeout
 from zetcd.health import assess
 from zetcd.messages.cluster import (

@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from zetcd.gateway.leader_absence import LeaderAbsence
+from zetcd.gateway.admission.leader_absence import LeaderAbsence
 
 
 def test_it_is_due_once_after_three_election_timeouts() -> None:

@@ -18,7 +18,7 @@ from zetcd.errors import (
     Unhealthy,
     UnknownOutcome,
 )
-from zetcd.gateway.member_changes import RETRY_SECONDS
+from zetcd.gateway.forwarding.member_changes import RETRY_SECONDS
 from zetcd.messages.base import Message
 from zetcd.messages.cluster import (
     Member,

@@ -46,7 +46,7 @@ NATIVE_EXCEPTIONS = {("new watch", "starting"): "hold", ("write", "starting"): "
 
 
 def cells():
-    page = (Path(__file__).parents[3] / "docs/internals/serving.md").read_text()
+    page = (Path(__file__).parents[4] / "docs/internals/serving.md").read_text()
     lines = page[page.index("| Call | starting |") :].partition("\n\n")[0].splitlines()
     (_, *states), _, *rows = [line.strip("| ").split(" | ") for line in lines]
     assert [row[0] for row in rows] == list(CALLS)

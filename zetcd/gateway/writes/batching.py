@@ -40,9 +40,9 @@ from zetcd.errors import (
     ZetcdError,
     error_of,
 )
-from zetcd.gateway.fencing import fence_of, write_ids_of
 from zetcd.gateway.options import GatewayOptions
 from zetcd.gateway.pending import Pending, Replies, as_safe_to_retry
+from zetcd.gateway.writes.fencing import fence_of, write_ids_of
 from zetcd.messages.auth import Caller
 from zetcd.messages.codec import encode
 from zetcd.messages.fence import Fence, FenceRequest

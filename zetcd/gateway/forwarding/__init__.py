@@ -1,0 +1,1 @@
+"""The routes of requests that another actor or the leader answers: leases, member changes and maintenance."""
