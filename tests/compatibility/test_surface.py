@@ -43,7 +43,7 @@ CORRECTED: Final[dict[str, str]] = {
         for name in ("lock", "put")
     },
     **{
-        f"zetcd.commands.recover.parameters.--{name}.required is gone": "without options, it prints a plan"
+        f"zetcd.commands.recovery.commands.parameters.--{name}.required is gone": "without options, it prints a plan"
         for name in ("history", "survivor", "min-index")
     },
     "zetcd.commands.grant.parameters.--prefix.required is gone": "--admin may stand for it",

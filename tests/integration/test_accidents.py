@@ -12,7 +12,7 @@ import pytest
 
 from tests.integration.cluster import Cluster, client_of, wait_until
 from tests.integration.devices import require_devices
-from zetcd.commands.recovery_steps import _move_line
+from zetcd.commands.recovery.steps import _move_line
 from zetcd.commands.zetcdutl.main import run
 from zetcd.errors import ExitCode
 from zetcd.health.survivor import revision_increase

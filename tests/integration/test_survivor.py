@@ -12,7 +12,7 @@ import pytest
 from click.testing import CliRunner
 
 from tests.integration.cluster import Cluster, Node, assert_same_history, client_of, wait_until
-from zetcd.commands.survivor import survivor_command
+from zetcd.commands.recovery.survivor import survivor_command
 from zetcd.commands.zetcdutl.main import run
 from zetcd.common.keys.encryption import KEY_FILE_VARIABLE
 from zetcd.core.wal.batch import END_MARK

@@ -31,11 +31,11 @@ _LAZY_COMMANDS: Final = {
     "etcd": ("zetcd.commands.etcd.command", "etcd_command"),
     "manual": ("zetcd.commands.manual", "manual_command"),
     "operator": ("zetcd.commands.operator", "operator_command"),
-    "readdress": ("zetcd.commands.recover", "readdress_command"),
-    "recover": ("zetcd.commands.recover", "recover_command"),
+    "readdress": ("zetcd.commands.recovery.commands", "readdress_command"),
+    "recover": ("zetcd.commands.recovery.commands", "recover_command"),
     "standby": ("zetcd.commands.standby.commands", "standby_group"),
     "status": ("zetcd.commands.status", "status_command"),
-    "survivor": ("zetcd.commands.survivor", "survivor_command"),
+    "survivor": ("zetcd.commands.recovery.survivor", "survivor_command"),
     "wal": ("zetcd.commands.wal_dump", "wal_group"),
     **{
         name: ("zetcd.commands.setup", f"{name}_command")

@@ -6,7 +6,7 @@ from pathlib import Path
 import pytest
 
 from zetcd.commands.etcd_image import IMAGE_VARIABLE, warn_if_outside_volume
-from zetcd.commands.recovery_steps import _move_line
+from zetcd.commands.recovery.steps import _move_line
 
 
 @pytest.fixture(autouse=True)

@@ -14,8 +14,8 @@ from click.testing import CliRunner
 
 from tests.unit.offline.check.member_files import MEMBER_ID
 from tests.unit.offline.stopped_member import MEMBERS, files_of, log_of, members_of
-from zetcd.commands.recover import recover_command
-from zetcd.commands.survivor import survivor_command
+from zetcd.commands.recovery.commands import recover_command
+from zetcd.commands.recovery.survivor import survivor_command
 from zetcd.core.apply.tables import load_members
 from zetcd.core.mvcc.state import load_state
 from zetcd.core.raft.lone_member import successor_id

@@ -5,7 +5,7 @@ from __future__ import annotations
 import pytest
 from click.testing import CliRunner
 
-from zetcd.commands.recover import readdress_command
+from zetcd.commands.recovery.commands import readdress_command
 from zetcd.config import load_config
 from zetcd.errors import ExitCode
 from zetcd.runtime.peers.own_address import lost_address

@@ -5,7 +5,7 @@ from pathlib import Path
 
 import pytest
 
-from zetcd.commands.recovery_steps import Situation, plan_lines
+from zetcd.commands.recovery.steps import Situation, plan_lines
 from zetcd.core.archive.growth import Rivalry
 from zetcd.messages.recovery import Recoverable
 from zetcd.offline.candidates import Candidate, Candidates

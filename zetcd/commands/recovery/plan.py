@@ -17,9 +17,9 @@ from zetcd.backup.comparison import archive_ends
 from zetcd.backup.stores.object_store import ObjectStore
 from zetcd.backup.stores.opening import open_store
 from zetcd.commands.progress_bars import ProgressBars, show_progress
-from zetcd.commands.recovery_steps import Situation, plan_lines
-from zetcd.commands.stalls import unless_stalled
-from zetcd.commands.survivor import (
+from zetcd.commands.recovery.stalls import unless_stalled
+from zetcd.commands.recovery.steps import Situation, plan_lines
+from zetcd.commands.recovery.survivor import (
     config_of,
     configs_of,
     default_source,

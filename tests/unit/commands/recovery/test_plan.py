@@ -18,10 +18,10 @@ from tests.unit.offline.check.member_files import CLUSTER_ID, entry
 from tests.unit.offline.stopped_member import MEMBERS, files_of, log_of
 from zetcd.backup.repository import StoredArchive
 from zetcd.backup.stores.directory import DirectoryStore
-from zetcd.commands.recover import recover_command
-from zetcd.commands.stalls import unless_stalled
+from zetcd.commands.recovery.commands import recover_command
+from zetcd.commands.recovery.stalls import unless_stalled
+from zetcd.commands.recovery.survivor import survivor_command
 from zetcd.commands.status import status_command
-from zetcd.commands.survivor import survivor_command
 from zetcd.core.archive.manifests import HistoryRecord
 from zetcd.core.archive.segment import DIGEST_AT_START, Timestamp
 from zetcd.messages.kv import PutRequest
@@ -34,7 +34,7 @@ def run(command, *arguments):
 
 
 def start_recover(*arguments):
-    program = "from zetcd.commands.recover import recover_command; recover_command()"
+    program = "from zetcd.commands.recovery.commands import recover_command; recover_command()"
     command = [sys.executable, "-c", program, *arguments]
     return subprocess.Popen(command, stdout=subprocess.PIPE, stderr=subprocess.STDOUT, text=True)
 

@@ -11,8 +11,8 @@ from typing import TYPE_CHECKING
 import click
 
 from zetcd.commands.progress_bars import ProgressBars
+from zetcd.commands.recovery.survivor import config_of, default_source
 from zetcd.commands.setup import DIR_OPTION, on_host
-from zetcd.commands.survivor import config_of, default_source
 from zetcd.config.urls import PEER_SCHEMES, parse_url
 from zetcd.errors import ExitCode, ZetcdError, cause_of
 from zetcd.messages.request_text import printable
@@ -123,7 +123,7 @@ def recover_command(  # noqa: PLR0913 - one for each option
     With --history, --survivor and --min-index, which the plan fills in, it prepares a stopped member. The survivor
     keeps its data. The other members move theirs aside, and get the survivor's when they start. Nothing is deleted.
     """
-    from zetcd.commands.recovery_plan import show_plan  # noqa: PLC0415
+    from zetcd.commands.recovery.plan import show_plan  # noqa: PLC0415
     from zetcd.offline.rejoin import RecoveryChoice  # noqa: PLC0415
 
     try:

@@ -9,7 +9,7 @@ import pytest
 from click.testing import CliRunner
 
 from tests.unit.offline.stopped_member import MEMBERS, files_of, log_of
-from zetcd.commands.survivor import survivor_command
+from zetcd.commands.recovery.survivor import survivor_command
 from zetcd.errors import ExitCode
 from zetcd.messages.recovery import Recoverable
 from zetcd.offline.candidates import Candidate, Candidates

@@ -11,7 +11,7 @@ from pathlib import Path
 from msgspec.structs import replace
 
 from zetcd.commands.etcd_image import is_in_etcd_image
-from zetcd.commands.survivor import (
+from zetcd.commands.recovery.survivor import (
     IF_REPLACED,
     SERVICE_CONFIG,
     cause_lines,
