@@ -22,6 +22,6 @@ See `docs/architecture.md` for how these packages fit together.
 
 from zetcd.compat.imports import install as _install_old_paths
 
-__version__ = "0.12.0"
+__version__ = "0.13.0"
 
 _install_old_paths()

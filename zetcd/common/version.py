@@ -37,7 +37,7 @@ LOG_VERSION: Final = 4
 #: The log version that a cluster uses after a downgrade.
 LOG_VERSION_PREVIOUS: Final = 3
 #: Earlier releases that use the same `LOG_VERSION`. A cluster can be rolled back to any of them without preparation.
-SAME_FORMATS: Final = ("0.4", "0.5", "0.6", "0.7", "0.8", "0.9", "0.10", "0.11")
+SAME_FORMATS: Final = ("0.4", "0.5", "0.6", "0.7", "0.8", "0.9", "0.10", "0.11", "0.12")
 #: The release that introduced each log version.
 _FIRST_RELEASES: Final = ("0.1.0", "0.2.0", "0.2.0", "0.3.0", "0.4.0")
 _RELEASE: Final = re.compile(r"\d[\w.+-]{0,31}", re.ASCII)
