@@ -13,7 +13,6 @@ _ALTERNATION = (
     "tests/compatibility/test_store_in_memory.py"
     "::test_each_release_uses_the_newest_store_and_never_a_stale_one"
 )
-_LOCKS = "tests/compatibility/test_locks.py::test_every_difference_from_a_release_is_a_corrected_wrong_result"
 _SEEDS = "tests/simulation/test_simulation.py::test_promises_hold"
 _LIFECYCLE = "tests/lifecycle/test_lifecycle.py::test_a_lifecycle_keeps_every_promise"
 _CASE = "tests/surroundings/test_cases.py::test_that"
@@ -42,7 +41,7 @@ OVERLAPPING = {
     "tests/manual/test_roll_back.py": f"{_UPGRADE}[{PREVIOUS_RELEASE}]",
     **{
         f"{test}[{release}]": f"{test}[{PREVIOUS_RELEASE}]"
-        for test in (_UPGRADE, _ALTERNATION, _LOCKS)
+        for test in (_UPGRADE, _ALTERNATION)
         for release in ("0.5.0", "0.6.0", "0.7.0", "0.8.0", "0.9.0", "0.10.0")
     },
     f"{_UPGRADE}[0.4.0]": f"{_UPGRADE}[{PREVIOUS_RELEASE}]",

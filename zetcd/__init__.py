@@ -15,13 +15,9 @@ Programs that run alongside a member
     commands, setup, backup, standby, offline, operator
 
 Shared packages
-    api, config, telemetry, common, compat
+    api, config, telemetry, common
 
 See `docs/architecture.md` for how these packages fit together.
 """
 
-from zetcd.compat.imports import install as _install_old_paths
-
 __version__ = "0.13.0"
-
-_install_old_paths()

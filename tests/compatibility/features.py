@@ -16,12 +16,13 @@ import subprocess
 import sys
 import tarfile
 import tempfile
-from collections.abc import Callable
+from collections.abc import Callable, Iterator
 from contextlib import suppress
 from pathlib import Path
 from typing import Any, Final
 
 import msgspec
+import zmq
 
 from tests.compatibility.directories import (
     LEASE_SECONDS,
@@ -31,7 +32,6 @@ from tests.compatibility.directories import (
     stop_all,
     write_changes,
 )
-from tests.compatibility.session import answered
 from tests.integration.cluster import Cluster, Node, wait_until
 from zetcd import __version__
 from zetcd.client import Client
@@ -101,6 +101,18 @@ def everything_of(node: Node, release: str) -> dict[str, Any]:
     plain: dict[str, Any] = json.loads(json.dumps(msgspec.to_builtins(found)))
     plain["limits"] = [[limit[: _LIMIT_FIELDS[release]], *used] for limit, *used in plain["limits"]]
     return plain
+
+
+def answered(endpoint: str, sent: list[bytes]) -> Iterator[object]:
+    """Send the frames one at a time, and yield the header and body of the first response to each."""
+    with zmq.Context() as context, context.socket(zmq.DEALER) as socket:
+        socket.linger = 0
+        socket.connect(endpoint)
+        for frame in sent:
+            socket.send(frame)
+            assert socket.poll(20_000), f"no answer to {frame!r}"
+            answer = socket.recv()
+            yield [answer[:12].hex(), msgspec.msgpack.decode(answer[16:]) if answer[16:] else None]
 
 
 def write_fenced(node: Node) -> None:

@@ -1,4 +1,4 @@
-"""Records a released version's stored data, interfaces and responses for the compatibility tests to replay.
+"""Records a released version's stored data for the compatibility tests to open.
 
     .venv/bin/python tests/compatibility/record.py RELEASE CHECKOUT [NAME ...]
 
@@ -8,13 +8,11 @@ CHECKOUT is a checkout of that release, including its ``.venv``. Each release is
 
 from __future__ import annotations
 
-import json
 import os
 import subprocess
 import sys
-from functools import cache
 from pathlib import Path
-from typing import Any, Final
+from typing import Final
 
 #: The git commit for each release.
 RELEASES: Final = {
@@ -39,24 +37,14 @@ DOWNGRADE_TARGET: Final = OLDER_FORMATS[-1]
 #: The git commit for the first release.
 REVISION: Final = RELEASES["0.1.0"]
 FOLDER: Final = Path(__file__).parents[1] / "testdata" / "released"
-#: One line for each item of any release's interface. Its descriptions are keyed by the releases that share them.
-SURFACE: Final = FOLDER / "surface.json"
 #: The recordings for each release. Each is produced by the module of the same name in this directory.
 RECORDED: Final = {
-    "0.1.0": ("session", "directories", "restored", "surface"),
-    "0.2.0": ("session", "directories", "features", "surface"),
-    "0.3.0": ("session", "directories", "features", "surface", "operator_record"),
-    "0.4.0": ("session", "directories", "features", "surface", "operator_record"),
-    "0.5.0": ("session", "directories", "features", "surface", "operator_record", "setup_files"),
-    "0.6.0": (
-        "session",
-        "directories",
-        "features",
-        "surface",
-        "operator_record",
-        "setup_files",
-        "spare_segments",
-    ),
+    "0.1.0": ("directories", "restored"),
+    "0.2.0": ("directories", "features"),
+    "0.3.0": ("directories", "features", "operator_record"),
+    "0.4.0": ("directories", "features", "operator_record"),
+    "0.5.0": ("directories", "features", "operator_record", "setup_files"),
+    "0.6.0": ("directories", "features", "operator_record", "setup_files", "spare_segments"),
 }
 RECORDED |= dict.fromkeys(list(RELEASES)[6:], (*RECORDED["0.6.0"], "reserves"))
 
@@ -69,7 +57,7 @@ def releases_since(first: str) -> list[str]:
 
 def recorded(release: str, name: str) -> Path:
     """Return the path of the output that module ``name`` produced with ``release``."""
-    suffix = "json" if name in ("session", "operator_record") else "tar.xz"
+    suffix = "json" if name == "operator_record" else "tar.xz"
     return FOLDER / f"{name}-{RELEASES[release]}.{suffix}"
 
 
@@ -81,42 +69,8 @@ def record(release: str, checkout: Path, name: str) -> None:
     environment = {**os.environ, "PYTHONPATH": path, "PYTHONSAFEPATH": "1"}
     command = [checkout / ".venv/bin/python", Path(__file__).with_name(f"{name}.py")]
     done = subprocess.run(command, env=environment, check=True, stdout=subprocess.PIPE)
-    if name == "surface":
-        surfaces = {each: surface_of(each) for each in RELEASES if each != release}
-        SURFACE.write_text(merged(surfaces | {release: _items(done.stdout)}))
-    else:
-        recorded(release, name).write_bytes(done.stdout)
+    recorded(release, name).write_bytes(done.stdout)
     print(f"{name} of {release}: {len(done.stdout)} bytes")
-
-
-def merged(surfaces: dict[str, list[dict[str, Any]]]) -> str:
-    """Return the text of `SURFACE` for these releases' items."""
-    found: dict[tuple[str, str], dict[str, list[str]]] = {}
-    for release in sorted(surfaces, key=list(RELEASES).index):
-        for item in surfaces[release]:
-            # Descriptions are compared as text, because the order of fields and parameters matters.
-            texts = found.setdefault((item["section"], item["name"]), {})
-            texts.setdefault(json.dumps(item["is"]), []).append(release)
-    lines = []
-    for (section, name), texts in sorted(found.items()):
-        told = {" ".join(releases): json.loads(text) for text, releases in texts.items()}
-        lines.append(json.dumps({"section": section, "name": name, "is": told}) + "\n")
-    return "".join(lines)
-
-
-def _items(lines: bytes) -> list[dict[str, Any]]:
-    return [json.loads(line) for line in lines.splitlines()]
-
-
-@cache
-def surface_of(release: str) -> list[dict[str, Any]]:
-    """Return the items of a release's interface, as `surface.py` printed them."""
-    return [
-        item | {"is": told}
-        for item in _items(SURFACE.read_bytes())
-        for releases, told in item["is"].items()
-        if release in releases.split()
-    ]
 
 
 if __name__ == "__main__":

@@ -226,7 +226,7 @@ SNAPSHOTS: Final = (
         "a slow copy keeps freed pages until the store cannot be written any more",
         (
             Edit(
-                "zetcd/compat/page_copy.py",
+                "zetcd/runtime/lmdb/page_copy.py",
                 "        if capacity < 0:\n",
                 "        if capacity < -(1 << 62):\n",
             ),

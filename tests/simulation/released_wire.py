@@ -19,7 +19,6 @@ from tests.doubles.mailbox import MemoryMailbox
 from tests.simulation.gateways import NativeSocket
 from tests.simulation.snapshot_network import SimulatedFetcher, SimulatedListener
 from zetcd import errors
-from zetcd.compat.names import RENAMED
 from zetcd.messages import node
 from zetcd.messages.base import Message
 from zetcd.messages.codec import encode
@@ -29,6 +28,28 @@ from zetcd.runtime.peers.snapshot_socket import IncomingRequest, SnapshotReply
 
 #: An object from the released version, whose types are not available to the type checker.
 Released = Any
+_OLD_NAMES = {
+    "AuthQuery": "AuthQuestion",
+    "PeerActive": "AdmitterHeard",
+    "CheckpointNeeded": "CheckpointWanted",
+    "HashReply": "HashAnswer",
+    "StoredUsage": "StoredUse",
+    "MembersResponse": "MembersAnswer",
+    "MetricSample": "Figure",
+    "MetricsRequest": "FiguresRequest",
+    "LeaderResponse": "LeaderAnswer",
+    "NameResolved": "NameFound",
+    "ResolveNames": "NamesWanted",
+    "MetricsResponse": "NodeFigures",
+    "OverviewResult": "OverviewAnswer",
+    "WatchConsumed": "WatchTaken",
+    "BOOTSTRAP_TERM": "FOUNDING_TERM",
+    "FounderResponse": "FounderAnswer",
+    "LogIdentity": "Life",
+    "LocalResponse": "LocalAnswer",
+    "LivenessResponse": "LivenessAnswer",
+    "TopResult": "TopAnswer",
+}
 
 
 def counterpart(message: Message) -> Released:
@@ -42,8 +63,7 @@ def _decoder(kind: type[Message]) -> msgspec.msgpack.Decoder[Released]:
     if kind.__name__ in node.__all__ and getattr(node, kind.__name__) is kind:
         name = "messages.node"
     module = import_module(f"zetcd.{name}") if package == PACKAGE else released_module(name)
-    old_names = dict(pair.split("=")[::-1] for pair in RENAMED.get(kind.__module__, "").split())
-    return msgspec.msgpack.Decoder(getattr(module, old_names.get(kind.__name__, kind.__name__)))
+    return msgspec.msgpack.Decoder(getattr(module, _OLD_NAMES.get(kind.__name__, kind.__name__)))
 
 
 @contextmanager

@@ -8,8 +8,6 @@ from typing import Final
 
 import click
 
-from zetcd.compat.manual_sections import MOVED_SECTIONS
-
 _PACKAGE: Final = Path(__file__).parents[1]
 #: The docs directory is inside the package in a wheel, and next to the package in a source checkout.
 _DIRECTORIES: Final = (_PACKAGE / "docs", _PACKAGE.parent / "docs")
@@ -51,8 +49,6 @@ def manual_command(page: str | None, section: str | None) -> None:
         return
     # Also accept a file name, because that is how the pages link to each other.
     page = Path(page).stem
-    if section is not None:
-        page, section = MOVED_SECTIONS.get((page.casefold(), section.casefold()), (page, section))
     text = _select(known, page, "page")
     if section is not None:
         text = _select(sections(text), section, "section")

@@ -11,6 +11,7 @@ from zetcd.operator.actions import Save, State, Step, step
 from zetcd.operator.cluster import Cluster
 from zetcd.operator.report import status_of, status_without_cluster
 from zetcd.operator.rules import (
+    annotation,
     authentication,
     certificates,
     founding,
@@ -61,7 +62,7 @@ RULES: Final[tuple[Rule, ...]] = (
 )
 #: Housekeeping rules that do not modify any member. They all run on every reconcile pass, before `RULES`.
 MAINTENANCE_RULES: Final[tuple[Rule, ...]] = (
-    record.drop_annotation,
+    annotation.drop_annotation,
     certificates.renew,
     certificates.refresh,
     upkeep.write_objects,
@@ -73,7 +74,7 @@ MAINTENANCE_RULES: Final[tuple[Rule, ...]] = (
     upkeep.grow_volumes,
 )
 _WHILE_PAUSED: Final = (
-    record.drop_annotation,
+    annotation.drop_annotation,
     certificates.renew,
     certificates.refresh,
     upkeep.retain_volumes,

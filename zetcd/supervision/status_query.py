@@ -12,11 +12,9 @@ from typing import TYPE_CHECKING, Final, NamedTuple
 
 import msgspec
 
-from zetcd.compat.status_facts import states_of_facts
 from zetcd.config import Config
 from zetcd.config.loading import used_fallback_runtime_dir
 from zetcd.messages.health import ReplicatorReport
-from zetcd.messages.state import ActorStates
 from zetcd.supervision.node_status import CONTROL_NAME, SUPERVISOR_NAME, ControlRequest, NodeStatus
 
 if TYPE_CHECKING:
@@ -110,7 +108,7 @@ def _query_socket(name: str, path: Path, seconds: float, request: ControlRequest
         if is_periodic and not _kept_sockets and _kept_sockets.setdefault(path, socket) is socket:
             closing.pop_all()
     try:
-        return NodeReply(name, decode_status(response))
+        return NodeReply(name, msgspec.json.decode(response, type=NodeStatus))
     except msgspec.DecodeError as error:
         return NodeReply(name, None, f"unexpected response: {error}")
 
@@ -122,15 +120,6 @@ def _connect(path: Path) -> zmq.Socket[bytes]:
     socket.setsockopt(zmq.LINGER, 0)
     socket.connect(f"ipc://{path}")
     return socket
-
-
-def decode_status(response: bytes) -> NodeStatus:
-    """Decode a status response from any zetcd release. Raise `msgspec.DecodeError` if it is invalid."""
-    status = msgspec.json.decode(response, type=NodeStatus)
-    if status.states != ActorStates():
-        return status
-    states = states_of_facts({each.actor: each.facts for each in status.actors})
-    return msgspec.structs.replace(status, states=states)
 
 
 def _diagnose_timeout(name: str, path: Path, seconds: float) -> NodeReply:

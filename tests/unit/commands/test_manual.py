@@ -20,11 +20,6 @@ SOURCES = [
     if each.is_file() and each.suffix != ".pyc"
 ]
 REFERENCE = re.compile(r"""(?:["']([A-Z][\w ,-]+)\\?["'] in:? )?`?zetcd manual ([a-z-]+)""")
-#: Each line has a page, and optionally a section, that the messages, charts or deployment files of a release name.
-RELEASED = [
-    tuple(line.split(" ", 1))
-    for line in (ROOT / "tests/testdata/released/manual-references.txt").read_text().splitlines()
-]
 
 
 def manual(*arguments):
@@ -57,15 +52,3 @@ def test_every_section_that_a_message_names_exists():
     assert len([section for section, _ in named if section]) >= 35
     for section, page in named:
         assert section in ("", *sections(known[page])), page
-
-
-@pytest.mark.slow
-def test_every_page_and_section_that_a_release_names_is_shown():
-    assert [each for each in RELEASED if not manual(*each).output.startswith("#")] == []
-
-
-def test_the_guides_that_releases_cite_keep_their_paths():
-    paths = {each[0] for each in RELEASED if each[0].startswith("docs/")}
-    # No release prints this path. It appears only in a comment of the chart's values, up to 0.4.0.
-    paths.remove("docs/configuration.md")
-    assert [each for each in paths if not (ROOT / each).exists()] == []

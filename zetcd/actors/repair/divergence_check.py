@@ -15,8 +15,8 @@ from typing import Final
 import structlog
 from msgspec.structs import replace
 
+from zetcd.actors.repair.hash_jobs import HashJobs
 from zetcd.common.scalars import Index, NodeID, Revision
-from zetcd.compat.hash_jobs import HashJobs
 from zetcd.config import Config
 from zetcd.core.apply.alarms import load_alarms
 from zetcd.core.apply.running_digest import load_digest

@@ -6,9 +6,9 @@ from typing import Final
 
 from msgspec.structs import replace
 
-from zetcd.compat import operator_record
 from zetcd.operator.actions import State, Step, notice, step
 from zetcd.operator.cluster import Cluster, desired_template
+from zetcd.operator.rules.annotation import from_annotation
 from zetcd.operator.rules.volumes import (
     claim_in_use,
     incarnation_of,
@@ -19,7 +19,6 @@ from zetcd.operator.rules.volumes import (
 from zetcd.operator.spec import Restore, digest_of, release_of, version_conflict
 from zetcd.operator.world import ObservedState, Record, SpecRefusal
 
-drop_annotation: Final = operator_record.drop_annotation
 #: The oldest supported release. Earlier releases do not report a health verdict.
 _OLDEST_RELEASE: Final = (0, 3)
 
@@ -66,7 +65,7 @@ def stored_record(observed: ObservedState) -> Record | None:
     """
     if observed.record is not None or observed.annotation is None:
         return observed.record
-    return operator_record.from_annotation(observed, observed.annotation, _from_volumes(observed))
+    return from_annotation(observed, observed.annotation, _from_volumes(observed))
 
 
 def _from_volumes(observed: ObservedState) -> Record:

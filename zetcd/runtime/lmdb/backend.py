@@ -21,7 +21,6 @@ from typing import Final, NoReturn, Self
 import lmdb
 
 from zetcd.common.keys.encryption import NO_KEYS, EncryptionKeys
-from zetcd.compat.page_copy import LmdbCopy
 from zetcd.core.apply.tables import CHECKSUMS_KEY, load_encryption_keys, mark_schema
 from zetcd.core.mvcc.backend import (
     FIXED_VALUE_TABLES,
@@ -42,6 +41,7 @@ from zetcd.runtime.lmdb.encoded_table import (
 )
 from zetcd.runtime.lmdb.failures import damage, disk_failure
 from zetcd.runtime.lmdb.file_names import TABLES_NAME
+from zetcd.runtime.lmdb.page_copy import LmdbCopy
 from zetcd.runtime.lmdb.pages import free_pages
 from zetcd.runtime.lmdb.read_ahead import ReadAhead
 from zetcd.runtime.lmdb.table import LmdbReadTable, LmdbWriteTable, Pair

@@ -6,11 +6,11 @@ from contextlib import closing
 from pathlib import Path
 
 from zetcd.common.keys.encryption import EncryptionKeys
-from zetcd.compat.page_copy import LmdbCopy
 from zetcd.config.tree import MAP_BYTES_MIN
 from zetcd.core.mvcc.backend import BackendSize
 from zetcd.runtime.files.checkpoint_tables import StoreFactory, TablesDescription, describe_store
 from zetcd.runtime.lmdb.backend import LmdbBackend, LmdbReadTransaction
+from zetcd.runtime.lmdb.page_copy import LmdbCopy
 
 
 class LmdbSource:

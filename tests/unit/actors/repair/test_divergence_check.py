@@ -14,7 +14,7 @@ from msgspec.structs import replace
 from structlog.testing import capture_logs
 
 from tests.unit.actors.repair.checked_cluster import CheckedCluster, CheckedMember
-from zetcd.compat.hash_jobs import (
+from zetcd.actors.repair.hash_jobs import (
     BEHIND_PAUSE_SECONDS,
     EXPIRY_SECONDS,
     SLICE_RECORDS,

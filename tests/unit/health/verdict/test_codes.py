@@ -4,10 +4,19 @@ import ast
 import re
 from pathlib import Path
 
-from tests.compatibility.surface import documented_codes, finding_codes
 from zetcd.health.verdict import codes
 
 ROOT = Path(__file__).parents[4]
+
+
+def finding_codes():
+    return sorted(code for name, code in vars(codes).items() if name.isupper())
+
+
+def documented_codes(page):
+    section = page.read_text().partition("### Findings\n")[2].partition("\n#")[0]
+    rows = [line.split("|") for line in section.splitlines() if line.startswith("|")][2:]
+    return sorted(code for row in rows for code in re.findall(r"`(.+?)`", row[2]))
 
 
 def reporting_sources():

@@ -9,8 +9,8 @@ import lmdb
 import pytest
 
 from tests.unit.core.mvcc.small_store import SmallStore
-from zetcd.compat.page_copy import LmdbCopy
 from zetcd.runtime.lmdb.backend import LmdbBackend
+from zetcd.runtime.lmdb.page_copy import LmdbCopy
 from zetcd.runtime.lmdb.pages import free_pages
 
 MAP_BYTES = 16 << 20

@@ -31,11 +31,10 @@ Incomplete comparisons
     A round *fails* if any member does not respond, lags behind for too long, or has no digest for the requested index.
     Failed rounds are counted, logged and reported separately. The digests of the remaining members are still compared.
 
-Members running older releases
-    Older releases do not maintain a running digest. Instead, the leader sends a HashQuery once per
-    ``corrupt-check-time`` interval, and each member hashes its key history and its users (`zetcd.compat.hash_jobs`).
-    Any mismatch raises the alarm. Hashes computed at different compact revisions are not comparable, so in that case
-    the round is retried after a second.
+Before the cluster version is set
+    There is no running digest yet. Instead, the leader sends a HashQuery once per ``corrupt-check-time`` interval, and
+    each member hashes its key history and its users (`zetcd.actors.repair.hash_jobs`). Any mismatch raises the alarm.
+    Hashes computed at different compact revisions are not comparable, so the round is then retried after a second.
 
 Limits
     Digests cannot detect data that is corrupted on disk after it has been written. Checksums and the scrubber cover

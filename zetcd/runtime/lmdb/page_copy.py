@@ -1,8 +1,6 @@
 """Creates a format 1 checkpoint by copying a live LMDB file page by page.
 
-Releases up to 0.3.0 can only read format 1, so members write that format until the cluster version has been set, and
-also during a downgrade. This module is needed for as long as rollbacks to 0.3.0 are supported. Support for reading
-format 1 will never be removed.
+Members write that format until the cluster version has been set, and when a new cluster is forced.
 """
 
 from __future__ import annotations

@@ -1,8 +1,7 @@
 """Migrates the state record that the 0.3.0 operator stored in a resource annotation.
 
 Users' tools can drop the annotation or restore a stale copy of it, so later versions of the operator store the record
-in the resource's status instead. This module can be removed once direct upgrades from the 0.3.0 operator are no longer
-supported.
+in the resource's status instead.
 """
 
 from __future__ import annotations
@@ -33,7 +32,7 @@ def from_annotation(observed: ObservedState, found: Record, derived: Record) -> 
 
 
 def drop_annotation(cluster: Cluster) -> Step | None:
-    """Remove the old annotation so that the 0.3.0 operator does not rely on a stale record after a rollback."""
+    """Remove the annotation, which would otherwise be read again as a stale record if the status is lost."""
     if cluster.world.annotation is None:
         return None
     text = "remove the zetcd.dev/record annotation; you should also remove it from your manifest"

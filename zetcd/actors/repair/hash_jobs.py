@@ -1,7 +1,7 @@
 """Computes store hashes requested by other members, working in small, throttled slices.
 
-Members request these hashes only if the cluster has no running digest. That is the case when a member runs 0.3.0 or
-earlier, or is about to be downgraded. This module is needed for as long as such members are supported.
+Members request these hashes only if the cluster has no running digest. That is the case until the cluster version has
+been set.
 
 Each slice uses a separate read transaction to avoid keeping pages pinned, and is followed by a pause nine times as long
 as the slice. As a result, hashing uses at most 10% of the process's time, regardless of the store size.
