@@ -187,8 +187,11 @@ def config() -> None:
 def check(config_file: Path, *, show: bool) -> None:
     """Validate CONFIG_FILE and report all problems found."""
     from zetcd.config.warnings import config_warnings  # noqa: PLC0415
+    from zetcd.runtime.files.unlisted import unlisted_problems  # noqa: PLC0415
 
     found = _load(config_file, {})
+    if problems := unlisted_problems(found):
+        _refuse(ConfigError(problems=problems, source=str(config_file)))
     for each in (*config_warnings(found), *_ignored_variables(found)):
         click.echo(f"warning: {each}", err=True)
     click.echo(found.to_toml(is_whole=True) if show else f"{config_file}: no problems found")

@@ -323,6 +323,8 @@ class Config:
 
     #: This member's identity if it joined a running cluster, or None if the identity is derived from the settings.
     identity: MemberIdentity | None = None
+    #: The command that is restoring this member, if it was given no member list. Otherwise an empty string.
+    unlisted_command: str = ""
     #: A random id generated each time the node starts and shared by all of its processes, or 0 before startup.
     start_id: int = 0
     #: The running node's private tmpfs directory, or an empty string if it has none.

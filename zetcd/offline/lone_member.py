@@ -57,6 +57,7 @@ from zetcd.runtime.files.log_options import LogOptions
 from zetcd.runtime.files.log_storage import open_log
 from zetcd.runtime.files.repair_ledger import LEDGER_NAME
 from zetcd.runtime.files.runtime_directory import DataDirectory
+from zetcd.runtime.files.unlisted import accept_alone
 from zetcd.runtime.lmdb import trust as lmdb_trust
 from zetcd.runtime.lmdb.backend import LmdbBackend
 from zetcd.runtime.lmdb.checkpoint import LmdbSource
@@ -126,6 +127,7 @@ def force_single_member(
             survey = stack.enter_context(closing(Survey(paths, progress)))
         identity = _checked_identity(survey, min_index)
         with as_owner_of(owned):
+            accept_alone(paths.data_dir)
             return _force(
                 survey,
                 identity,

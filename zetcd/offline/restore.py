@@ -49,6 +49,7 @@ from zetcd.runtime.files.log_options import LogOptions
 from zetcd.runtime.files.log_storage import open_log
 from zetcd.runtime.files.runtime_directory import UNFINISHED_NAME
 from zetcd.runtime.files.stamps import MemberDirectories, stamp_new
+from zetcd.runtime.files.unlisted import record_unlisted
 from zetcd.runtime.lmdb.backend import LmdbBackend
 from zetcd.runtime.lmdb.checkpoint import LmdbSource
 from zetcd.runtime.lmdb.encoded_table import SMALL_BYTES_MAX
@@ -148,6 +149,8 @@ def make_member(
         shutil.rmtree(tables)
         how = f"{origin.name.lower()} at revision {revision},"
         stamp_new(MemberDirectories(data_dir, wal_dir), how)
+        if config.unlisted_command:
+            record_unlisted(data_dir, config.unlisted_command)
         unfinished.unlink()
         files.sync_directory(str(data_dir))
     except BaseException:

@@ -43,6 +43,7 @@ from zetcd.errors import CannotJoin, ConfigError, Problem, WalCorruption, ZetcdE
 from zetcd.messages.codec import decoder_of, encode
 from zetcd.runtime.files.damaged_files import BEFORE_RECOVERY_NAME, has_newer_format
 from zetcd.runtime.files.durable import OSFileSystem, ReadFailed
+from zetcd.runtime.files.unlisted import unlisted_problems
 from zetcd.runtime.peers.member_query import find_cluster, query_identity
 from zetcd.runtime.peers.routes import PeerRoutes
 from zetcd.runtime.peers.times import PeerTimeouts
@@ -71,7 +72,10 @@ def resolve_identity(config: Config, stop: int, ask: QueryMembers | None = None)
     Raises:
         CannotJoin: no running cluster accepted this node.
         WalCorruption: the log was written by a newer release.
+        ConfigError: the node was restored as a cluster of one by default, but the configuration lists others.
     """
+    if problems := unlisted_problems(config):
+        raise ConfigError(problems=problems)
     if _is_bootstrap_expired(config) or _former_id(config):
         config = replace(config, initial_cluster_state="existing")
     if config.initial_cluster_state != "existing":

@@ -13,6 +13,7 @@ from pathlib import Path
 from typing import Final, TypeVar
 
 import click
+from click.core import ParameterSource
 
 from zetcd.commands.etcd_image import is_in_etcd_image
 from zetcd.commands.flag_commands import FlagOption, GoRange
@@ -45,7 +46,7 @@ _OPTIONS: Final = (
     _never_empty(
         "--initial-cluster",
         default="",
-        help="All members of the new cluster, in the form name=url,name=url.",
+        help="All members of the new cluster, in the form name=url,name=url. Default: only this member.",
     ),
     _never_empty("--initial-advertise-peer-urls", default=_DEFAULT_PEER_URL, show_default=True),
     click.option(
@@ -60,6 +61,7 @@ _OPTIONS: Final = (
         help="Compact up to the bumped revision. This flag and --bump-revision must be used together.",
     ),
 )
+_OF_MEMBER: Final = ("data_dir", "wal_dir", "name", "initial_advertise_peer_urls")
 
 Decorated = TypeVar("Decorated", bound=Callable[..., object] | click.Command)
 
@@ -142,7 +144,33 @@ def member_of(options: dict[str, object]) -> Config:
         }
     )
     # A configuration refuses an empty token, but etcdutl derives the ids from it as from any other.
-    return replace(config, initial_cluster_token=str(options["initial_cluster_token"]))
+    return replace(
+        config,
+        initial_cluster_token=str(options["initial_cluster_token"]),
+        unlisted_command="" if options["initial_cluster"] else _running_command(),
+    )
+
+
+def _running_command() -> str:
+    """Return the running command for a shell in any directory, without the options that describe the member."""
+    context = click.get_current_context()
+    words = context.command_path.split()
+    for each in context.command.params:
+        name = str(each.name)
+        value = context.params.get(name)
+        if (
+            name in _OF_MEMBER
+            or value is None
+            or context.get_parameter_source(name) is not ParameterSource.COMMANDLINE
+        ):
+            continue
+        if isinstance(value, Path) or (name == "url" and "://" not in value):
+            value = Path(value).absolute()
+        if isinstance(each, click.Argument):
+            words.append(str(value))
+        elif value is not False:
+            words.append(each.opts[-1] if value is True else f"{each.opts[-1]}={value}")
+    return shlex.join(words)
 
 
 def start_instructions(config: Config, *, with_token: bool = False) -> str:
