@@ -2,8 +2,8 @@
 
 Each member advertises another address of its machine, at which its proxies listen on the member's own port numbers.
 The header of the first message on a connection identifies the sender. From then on, the settings of the link (sender →
-receiver) determine what happens to each message. Whole messages are dropped, delayed, duplicated or reordered, like
-datagrams. A cut link delivers nothing.
+receiver) determine what happens to each message. Whole messages are dropped, delayed, duplicated, reordered or
+damaged, like datagrams. A cut link delivers nothing.
 """
 
 from __future__ import annotations
@@ -53,6 +53,8 @@ class Link:
     drop: float = 0.0
     duplicate: float = 0.0
     reorder: float = 0.0
+    #: The per-message probability that one bit of the message is flipped.
+    flip: float = 0.0
     #: The per-message probability that the connection is closed.
     close: float = 0.0
     #: Each message is delayed by a random time within mean ± spread, in seconds. Message order is preserved.
@@ -67,7 +69,7 @@ class Link:
     def heal(self) -> None:
         """Clear all fault settings without resetting the counters."""
         self.is_cut = False
-        self.drop = self.duplicate = self.reorder = self.close = 0.0
+        self.drop = self.duplicate = self.reorder = self.flip = self.close = 0.0
         self.delay = self.delay_spread = self.bytes_per_second = 0.0
 
 
@@ -274,6 +276,12 @@ class _Pump:
         if link.is_cut or chance(link.drop):
             link.hurt += 1
             return True
+        if chance(link.flip):
+            link.hurt += 1
+            damaged = bytearray(frame)
+            bit = self._network.rng.randrange(8 * len(message))
+            damaged[-1 - bit // 8] ^= 1 << bit % 8
+            frame = bytes(damaged)
         link.passed += 1
         is_twice = chance(link.duplicate) and not _is_forwarded_proposal(message)
         for _ in range(1 + is_twice):

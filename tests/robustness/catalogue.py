@@ -71,6 +71,7 @@ def _networks() -> list[FaultFactory]:
         lambda: BadNetwork("connections closed", close=0.01),
         lambda: BadNetwork("1 Mbit/s", bytes_per_second=125_000),
         lambda: BadNetwork("messages doubled and overtaken", duplicate=0.2, reorder=0.2),
+        lambda: BadNetwork("bits flipped", flip=0.05),
         lambda: Event(7, "network: a link is reset", ResetLink()),
     ]
 

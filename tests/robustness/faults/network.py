@@ -100,7 +100,7 @@ class Flapping(_NetworkFault):
 
 
 class BadNetwork(_NetworkFault):
-    """Makes every link delay, drop, duplicate or reorder messages, or close connections."""
+    """Makes every link delay, drop, duplicate, reorder or damage messages, or close connections."""
 
     row = 7
 

@@ -31,7 +31,7 @@ class LinkState(NamedTuple):
     """The state of the connection that carries urgent frames to a peer. Whenever it changes, frames may be lost."""
 
     url: str = ""
-    #: How often a connection to ``url`` has closed.
+    #: How often a connection to ``url`` has closed, or may have damaged a frame.
     closed_count: int = 0
     #: Whether a connection has closed, and no other one is open.
     is_closed: bool = False

@@ -7,6 +7,9 @@ body:
 
     magic(1) major(1) kind(1) log version(1) cluster id(8) sender(8) receiver(8) | body
 
+The body ends with a checksum of the whole frame (`zetcd.runtime.peers.checksum`). A damaged frame is dropped. That
+counts as a reset of the link at both ends, so that the sender does not wait for an answer.
+
 To preserve frame order, only one of a peer's URLs is used at a time. The first URL that works reliably is chosen.
 Frames are dropped while a connection is down or its queue is full. Raft tolerates this loss.
 """
@@ -28,6 +31,7 @@ from zetcd.common.version import LOG_VERSION
 from zetcd.config.urls import PEER_SCHEMES, parse_url
 from zetcd.runtime.flood_gate import FloodGate
 from zetcd.runtime.listening import UNREAD_FRAMES_MAX
+from zetcd.runtime.peers.checksum import seal, unseal
 from zetcd.runtime.peers.lane_monitor import Lane, LinkState
 from zetcd.runtime.peers.routes import DIRECT, Channel, PeerRoutes
 from zetcd.runtime.sockets.calls import send
@@ -48,6 +52,11 @@ KIND_CONTROL: Final = 2
 KIND_JOIN: Final = 3
 #: The body is a message for the snapshot actor; see `zetcd.runtime.peers.snapshot_lanes`.
 KIND_SNAPSHOT: Final = 4
+#: The size of the attempt number that precedes the message in the body of a `KIND_SNAPSHOT` frame.
+_ATTEMPT_BYTES: Final = 4
+#: Tells a peer that one of its frames may have been damaged. The body is `_NO_MESSAGE`.
+_KIND_DAMAGE: Final = 7
+_NO_MESSAGE: Final = b"\x90"
 #: Marks a `KIND_CONTROL` frame that is addressed to this member's id but comes from another cluster. This kind is
 #: internal, and is never sent.
 KIND_OTHER_CLUSTER: Final = 256
@@ -65,9 +74,21 @@ _POLLOUT: Final = int(zmq.POLLOUT)
 _REJECTIONS_MAX: Final = 16
 
 
-def pack_frame(kind: int, cluster_id: int, sender: NodeID, to: NodeID, body: bytes) -> bytes:
-    """Build a frame addressed to a member."""
-    return _HEADER.pack(_MAGIC, PEER_MAJOR, kind, LOG_VERSION, cluster_id, sender, to) + body
+def pack_header(kind: int, cluster_id: int, sender: NodeID, to: NodeID) -> bytes:
+    """Build the header of a frame addressed to a member."""
+    return _HEADER.pack(_MAGIC, PEER_MAJOR, kind, LOG_VERSION, cluster_id, sender, to)
+
+
+def send_frame(socket: zmq.Socket[bytes], head: bytes, message: bytes) -> bool:
+    """Send ``head`` and an encoded message with their checksum. Return False if sending would block."""
+    content, checksum = seal(head, message)
+    return send(socket, content, checksum)
+
+
+def _body_of(frame: bytes, kind: int) -> memoryview | None:
+    """Return the body of a frame, or None if the frame is damaged."""
+    skipped = _ATTEMPT_BYTES if kind == KIND_SNAPSHOT else 0
+    return unseal(frame, _HEADER_BYTES, _HEADER_BYTES + skipped)
 
 
 class PeerFrame:
@@ -88,15 +109,16 @@ class PeerFrame:
 def unpack_frame(parts: list[bytes]) -> PeerFrame | None:
     """Parse a frame without checking its recipient.
 
-    Return None if the frame is malformed or uses a different protocol version.
+    Return None if the frame is malformed or damaged, or uses a different protocol version.
     """
     frame = parts[0]
     if len(parts) != 1 or len(frame) < _HEADER_BYTES:
         return None
     magic, major, kind, _, _, sender, _ = _HEADER.unpack_from(frame)
-    if magic != _MAGIC or major != PEER_MAJOR:
+    body = _body_of(frame, kind)
+    if body is None or magic != _MAGIC or major != PEER_MAJOR:
         return None
-    return PeerFrame(sender, kind, memoryview(frame)[_HEADER_BYTES:])
+    return PeerFrame(sender, kind, body)
 
 
 class PeerSender(Protocol):
@@ -205,7 +227,7 @@ class _Lanes:
 class _Peer:
     """The connections to each of a peer's URLs."""
 
-    __slots__ = ("_current", "_lanes", "_urls")
+    __slots__ = ("_current", "_lanes", "_urls", "damaged_count")
 
     def __init__(self, first: _Lanes) -> None:
         self._urls: tuple[str, ...] = (first.url,)
@@ -213,6 +235,8 @@ class _Peer:
         #: connected.
         self._current = first
         self._lanes = {first.url: first}
+        #: How often a frame to or from this peer may have been damaged.
+        self.damaged_count = 0
 
     def set_urls(self, urls: tuple[str, ...], connect: Callable[[str], _Lanes]) -> None:
         self._urls = urls
@@ -255,7 +279,8 @@ class _Peer:
         monitors = [each.urgent.monitor for each in self._lanes.values()]
         used = [each for each in monitors if each.is_open or each.closed_count]
         is_closed = bool(used) and not any(each.is_open for each in used)
-        return LinkState(current.url, current.urgent.monitor.closed_count, is_closed)
+        resets = current.urgent.monitor.closed_count + self.damaged_count
+        return LinkState(current.url, resets, is_closed)
 
     def close(self, linger_ms: int) -> None:
         for lanes in self._lanes.values():
@@ -391,16 +416,16 @@ class ZmqPeerSender:
             return False
         header = self._headers.get((to, kind))
         if header is None:
-            header = pack_frame(kind, self._cluster_id, self._node_id, to, b"")
+            header = pack_header(kind, self._cluster_id, self._node_id, to)
             self._headers[to, kind] = header
-        return send((peer.urgent if is_urgent else peer.entries).socket, header, body)
+        return send_frame((peer.urgent if is_urgent else peer.entries).socket, header, body)
 
     def send_once(self, urls: tuple[str, ...], to: NodeID, body: bytes, *, kind: int) -> None:
-        frame = pack_frame(kind, self._cluster_id, self._node_id, to, body)
+        header = pack_header(kind, self._cluster_id, self._node_id, to)
         for url in self._routes.usable(urls):
             # The send fails if the URL is invalid, or if earlier frames are still queued.
             with contextlib.suppress(ValueError, zmq.ZMQError):
-                self._lane_to_non_member(url).socket.send(frame, zmq.NOBLOCK)
+                send_frame(self._lane_to_non_member(url).socket, header, body)
         self._close_non_members(time.monotonic())
 
     def _lane_to_non_member(self, url: str) -> Lane:
@@ -457,11 +482,22 @@ class ZmqPeerLinks(ZmqPeerSender):
         self.inlet = Inlet(self._inbox)
         self._gate = FloodGate()
         self._rejections: dict[str, None] = {}
+        #: Whether a damaged frame has arrived since the peers were last told of one.
+        self._has_damage = False
 
     @property
     def inbox(self) -> zmq.Socket[bytes]:
         """The socket to poll for input."""
         return self._inbox
+
+    def read_events(self) -> None:
+        super().read_events()
+        if self._has_damage:
+            self._has_damage = False
+            # The sender's id may be what was damaged, so every link counts as reset.
+            for node_id, peer in self._peers.items():
+                peer.damaged_count += 1
+                self.send(node_id, _NO_MESSAGE, kind=_KIND_DAMAGE)
 
     def link_state(self, to: NodeID) -> LinkState:
         return self._peers[to].state() if to in self._peers else LinkState()
@@ -490,29 +526,39 @@ class ZmqPeerLinks(ZmqPeerSender):
         """Return the parsed frame if it is addressed to this node and cluster."""
         frame = parts[0]
         if len(parts) != 1 or len(frame) < _HEADER_BYTES:
+            self._has_damage = True
             self._reject("received a malformed frame from a peer")
             return None
         magic, major, kind, log_version, cluster_id, sender, to = _HEADER.unpack_from(frame)
-        if magic != _MAGIC or major != PEER_MAJOR:
+        body = _body_of(frame, kind)
+        if body is None:
+            self._has_damage = True
+            self._reject(
+                f"a frame that names member {sender:016x} as its sender was damaged on the way; check the network "
+                "cards, switches and proxies between the members"
+            )
+        elif magic != _MAGIC or major != PEER_MAJOR:
             self._reject(
                 f"a peer is using protocol version {major}, but this node uses version {PEER_MAJOR}"
             )
         elif kind == KIND_JOIN:
-            return PeerFrame(sender, kind, memoryview(frame)[_HEADER_BYTES:])
+            return PeerFrame(sender, kind, body)
         elif cluster_id != self._cluster_id:
             self._reject(
                 f"cluster ID mismatch: member {sender:016x} belongs to cluster {cluster_id:016x}, but this node "
                 f"belongs to cluster {self._cluster_id:016x}"
             )
             if kind == KIND_CONTROL and to == self._node_id:
-                return PeerFrame(sender, KIND_OTHER_CLUSTER, memoryview(frame)[_HEADER_BYTES:])
+                return PeerFrame(sender, KIND_OTHER_CLUSTER, body)
         elif to != self._node_id:
             self._reject(
                 f"member {sender:016x} sent a frame addressed to member {to:016x}, but this node is member "
                 f"{self._node_id:016x}"
             )
-        else:
-            return PeerFrame(sender, kind, memoryview(frame)[_HEADER_BYTES:], log_version)
+        elif kind != _KIND_DAMAGE:
+            return PeerFrame(sender, kind, body, log_version)
+        elif sender in self._peers:
+            self._peers[sender].damaged_count += 1
         return None
 
     def _reject(self, reason: str) -> None:

@@ -21,7 +21,7 @@ from zetcd.common.scalars import NodeID
 from zetcd.messages.codec import DECODE_ERRORS, UnionDecoder, encode
 from zetcd.messages.node import MemberTable
 from zetcd.messages.snapshot import SnapshotChunk, SnapshotFrame, SnapshotRefused, SnapshotRequest
-from zetcd.runtime.peers.links import KIND_SNAPSHOT, pack_frame, peer_lane
+from zetcd.runtime.peers.links import KIND_SNAPSHOT, pack_header, peer_lane, send_frame
 from zetcd.runtime.peers.routes import DIRECT, PeerRoutes
 from zetcd.runtime.peers.snapshot_socket import (
     IncomingRequest,
@@ -119,14 +119,8 @@ class SnapshotLanes:
                 is_bulk=True,
                 routes=self._routes,
             )
-        body = _ATTEMPT.pack(number) + encode(message)
-        try:
-            lane.send(
-                pack_frame(KIND_SNAPSHOT, self._cluster_id, self.node_id, to, body), zmq.NOBLOCK
-            )
-        except zmq.Again:
-            return False
-        return True
+        header = pack_header(KIND_SNAPSHOT, self._cluster_id, self.node_id, to)
+        return send_frame(lane, header + _ATTEMPT.pack(number), encode(message))
 
     def disconnect(self, member: NodeID) -> None:
         """Close the connection to a member, and drop its queued frames."""

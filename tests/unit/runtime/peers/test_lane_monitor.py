@@ -5,6 +5,7 @@ from functools import partial
 
 import pytest
 import zmq
+from msgspec.msgpack import encode
 
 from tests.unit.runtime.peers.addresses import free_url
 from tests.waiting import wait_until
@@ -44,28 +45,30 @@ def test_both_lanes_reach_a_member_at_whose_port_a_stranger_had_answered(context
         with listen(url) as server:
             one.set_peers({2: (url,)})
             answer_wrongly(server, 2)
-        assert not one.send(2, b"dropped", is_urgent=False)
+        assert not one.send(2, encode(["dropped"]), is_urgent=False)
         with links_of(context, 2, url) as two:
             wait_until(lambda: one.read_events() or one.is_connected(2))
             assert one.link_state(2) == (url, 0, False), "a stranger is no sign of a crash"
-            assert one.send(2, b"entry", is_urgent=False)
-            assert [bytes(each.body) for each in wait_until(lambda: two.receive(9))] == [b"entry"]
+            assert one.send(2, encode(["entry"]), is_urgent=False)
+            assert [bytes(each.body) for each in wait_until(lambda: two.receive(9))] == [
+                encode(["entry"])
+            ]
 
 
 def test_a_single_lane_and_a_lane_to_a_non_member_are_reopened_too(context, url):
     with closing(ZmqPeerSender(context, cluster_id=1, node_id=1)) as one:
         with listen(url) as server:
             one.set_peers({2: (url,)})
-            one.send_once((url,), 2, b"once", kind=KIND_CONTROL)
+            one.send_once((url,), 2, encode(["once"]), kind=KIND_CONTROL)
             answer_wrongly(server, 2)
         with links_of(context, 2, url) as two:
 
             def exchange():
                 one.read_events()
-                one.send_once((url,), 2, b"once", kind=KIND_CONTROL)
+                one.send_once((url,), 2, encode(["once"]), kind=KIND_CONTROL)
                 return one.is_connected(2) and two.receive(9)
 
-            assert bytes(wait_until(exchange)[0].body) == b"once"
+            assert bytes(wait_until(exchange)[0].body) == encode(["once"])
 
 
 @pytest.fixture

@@ -7,11 +7,13 @@ from collections.abc import Iterator
 
 import pytest
 import zmq
+from msgspec.msgpack import decode, encode
 
 from tests import waiting
 from tests.unit.runtime.peers.addresses import free_url
 from zetcd.errors import PortInUse
-from zetcd.runtime.peers.links import KIND_CONTROL, KIND_RAFT, PeerFrame, ZmqPeerLinks
+from zetcd.runtime.peers.checksum import seal
+from zetcd.runtime.peers.links import KIND_CONTROL, KIND_RAFT, PeerFrame, ZmqPeerLinks, pack_header
 
 CLUSTER = 0xC1
 FRAME_BYTES_MAX = 1 << 16
@@ -72,15 +74,19 @@ def receive(links: ZmqPeerLinks, count: int) -> list[PeerFrame]:
     return frames
 
 
+def message(content: bytes) -> bytes:
+    return encode([content])
+
+
 def connect(sender: ZmqPeerLinks, to: int, receiver: ZmqPeerLinks) -> None:
     """Wait until both the urgent lane and the regular lane are connected."""
-    wait_until(lambda: sender.send(to, b""), receiver)
-    wait_until(lambda: sender.send(to, b"", is_urgent=False), receiver)
+    wait_until(lambda: sender.send(to, message(b"")), receiver)
+    wait_until(lambda: sender.send(to, message(b""), is_urgent=False), receiver)
     receive(receiver, 2)
 
 
 def bodies(frames: list[PeerFrame]) -> list[bytes]:
-    return [bytes(each.body) for each in frames]
+    return [decode(each.body)[0] for each in frames]
 
 
 def header(*, magic: int = 0x70, major: int = 1, cluster: int = CLUSTER, to: int = 2) -> bytes:
@@ -93,8 +99,8 @@ def test_frames_arrive_in_the_order_of_their_lane(network: Network) -> None:
     one.set_peers({1: ("tcp://127.0.0.1:1",), 2: (url,)})
     connect(one, 2, two)
     for number in range(100):
-        assert one.send(2, b"%d" % number)
-        assert one.send(2, b"x%d" % number, is_urgent=False, kind=KIND_CONTROL)
+        assert one.send(2, message(b"%d" % number))
+        assert one.send(2, message(b"x%d" % number), is_urgent=False, kind=KIND_CONTROL)
     frames = receive(two, 200)
     urgent = [f for f in frames if f.kind == KIND_RAFT]
     bulk = [f for f in frames if f.kind == KIND_CONTROL]
@@ -116,24 +122,24 @@ def test_a_node_listens_on_each_of_its_urls(network: Network) -> None:
 def test_who_is_no_peer_is_refused(network: Network) -> None:
     url = free_url()
     one, two = network.start(1), network.start(2, url)
-    assert not one.send(2, b"")
+    assert not one.send(2, message(b""))
     one.set_peers({2: (url,)})
     connect(one, 2, two)
     one.set_peers({})
-    assert not one.send(2, b"")
+    assert not one.send(2, message(b""))
 
 
 def test_a_peer_that_is_not_there_is_refused_at_once(network: Network) -> None:
     one = network.start(1)
     one.set_peers({2: (free_url(),)})
-    assert not one.send(2, b"")
-    assert not one.send(2, b"", is_urgent=False)
+    assert not one.send(2, message(b""))
+    assert not one.send(2, message(b""), is_urgent=False)
 
 
 def test_a_peer_without_urls_is_not_connected(network: Network) -> None:
     one = network.start(1)
     one.set_peers({2: ()})
-    assert not one.send(2, b"")
+    assert not one.send(2, message(b""))
 
 
 def test_a_peer_that_moved_is_reached_all_the_time(network: Network) -> None:
@@ -142,12 +148,12 @@ def test_a_peer_that_moved_is_reached_all_the_time(network: Network) -> None:
     one.set_peers({2: (old_url,)})
     connect(one, 2, old)
     one.set_peers({2: (new_url,)})
-    assert one.send(2, b"nobody listens at the new URL yet")
+    assert one.send(2, message(b"nobody listens at the new URL yet"))
     assert len(receive(old, 1)) == 1
     new = network.start(2, new_url)
-    wait_until(lambda: one.send(2, b"") and bool(new.receive(1)), new)
+    wait_until(lambda: one.send(2, message(b"")) and bool(new.receive(1)), new)
     old.receive(1_000)
-    assert one.send(2, b"last")
+    assert one.send(2, message(b"last"))
     wait_until(lambda: b"last" in bodies(new.receive(1)), new)
     assert old.receive(1) == []
 
@@ -168,9 +174,9 @@ def test_a_peer_that_restarts_is_reached_again(network: Network) -> None:
     one.set_peers({2: (url,)})
     connect(one, 2, two)
     two.close()
-    wait_until(lambda: not one.send(2, b"lost"), one)
+    wait_until(lambda: not one.send(2, message(b"lost")), one)
     two = network.start(2, url)
-    wait_until(lambda: one.send(2, b"again"), two)
+    wait_until(lambda: one.send(2, message(b"again")), two)
     # Messages sent while the peer was down are not delivered after it restarts.
     assert bodies(receive(two, 1)) == [b"again"]
 
@@ -181,11 +187,11 @@ def test_a_stuck_peer_is_refused_and_does_not_block(network: Network) -> None:
     one.set_peers({2: (url,)})
     connect(one, 2, two)
     sent = 0
-    while one.send(2, bytes(1_000), is_urgent=False):
+    while one.send(2, message(bytes(1_000)), is_urgent=False):
         sent += 1
         assert sent < 1_000_000, "a full lane must refuse"
     # The urgent lane is not blocked by the full regular lane.
-    assert one.send(2, b"heartbeat")
+    assert one.send(2, message(b"heartbeat"))
     assert len(receive(two, sent + 1)) == sent + 1
 
 
@@ -209,7 +215,7 @@ def test_a_frame_that_is_not_for_this_node_is_rejected_with_its_reason(
     intruder = network.intruder(url)
     for _ in range(3):
         intruder.send_multipart(parts)
-    intruder.send(header() + b"good")
+    intruder.send(header() + message(b"good"))
     # A valid frame that follows the rejected frames is still delivered.
     assert bodies(receive(two, 1)) == [b"good"]
     (said,) = two.rejections()
@@ -223,7 +229,7 @@ def test_reasons_of_rejections_are_bounded(network: Network) -> None:
     intruder = network.intruder(url)
     for number in range(1_000):
         intruder.send(header(to=100 + number))
-    intruder.send(header() + b"good")
+    intruder.send(header() + message(b"good"))
     receive(two, 1)
     assert len(two.rejections()) == 16
 
@@ -234,7 +240,7 @@ def test_an_oversized_frame_costs_its_sender_the_link_and_nobody_else(network: N
     one.set_peers({2: (url,)})
     connect(one, 2, two)
     network.intruder(url).send(header() + bytes(FRAME_BYTES_MAX))
-    assert one.send(2, b"good")
+    assert one.send(2, message(b"good"))
     assert bodies(receive(two, 1)) == [b"good"]
 
 
@@ -243,7 +249,7 @@ def test_at_most_the_limit_is_received(network: Network) -> None:
     two = network.start(2, url)
     intruder = network.intruder(url)
     for number in range(10):
-        intruder.send(header() + b"%d" % number)
+        intruder.send(header() + message(b"%d" % number))
     wait_until(lambda: bool(two.inbox.poll(0)), two)
     assert bodies(receive(two, 3)) == [b"0", b"1", b"2"]
     assert len(receive(two, 7)) == 7
@@ -262,7 +268,7 @@ def test_a_peer_is_reached_at_whichever_url_works(network: Network) -> None:
     one.set_peers({2: urls})
     for url in reversed(urls):
         two = network.start(2, url)
-        wait_until(lambda two=two: one.send(2, b"") and bool(two.receive(1)), two)
+        wait_until(lambda two=two: one.send(2, message(b"")) and bool(two.receive(1)), two)
         assert one.url_in_use(2) == url
         two.close()
 
@@ -282,18 +288,18 @@ def test_a_blocked_connection_for_entries_can_be_replaced(network: Network) -> N
     one, two = network.start(1), network.start(2, url)
     one.set_peers({2: (url,)})
     connect(one, 2, two)
-    while one.send(2, bytes(1_000), is_urgent=False):
+    while one.send(2, message(bytes(1_000)), is_urgent=False):
         pass
     one.reconnect_entries(2)
-    assert one.send(2, b"heartbeat")
-    waiting.wait_until(lambda: one.send(2, b"new", is_urgent=False))
+    assert one.send(2, message(b"heartbeat"))
+    waiting.wait_until(lambda: one.send(2, message(b"new"), is_urgent=False))
     wait_until(lambda: b"new" in bodies(two.receive(100)), two)
 
 
 def test_a_stranger_is_answered_at_each_valid_url(network: Network) -> None:
     url = free_url()
     one, two = network.start(1), network.start(2, url)
-    one.send_once(("nonsense", free_url(), url), 2, b"answer", kind=KIND_CONTROL)
+    one.send_once(("nonsense", free_url(), url), 2, message(b"answer"), kind=KIND_CONTROL)
     assert bodies(receive(two, 1)) == [b"answer"]
 
 
@@ -310,10 +316,31 @@ def test_only_a_connection_that_was_open_counts_as_closed(network: Network) -> N
     two = network.start(2, url)
     connect(one, 2, two)
     one.reconnect_entries(2)
-    while one.send(2, bytes(4096)):
+    while one.send(2, message(bytes(4096))):
         pass
     assert state_of(one, 2) == (url, 0, False), "neither a reopened lane nor a full queue counts"
     two.close()
     wait_until(lambda: state_of(one, 2) == (url, 1, True), one)
     network.start(2, url)
     wait_until(lambda: state_of(one, 2) == (url, 1, False), one)
+
+
+def test_a_damaged_frame_is_dropped_and_resets_the_link_at_both_ends(network: Network) -> None:
+    urls = {1: (free_url(),), 2: (free_url(),)}
+    one, two = network.start(1, *urls[1]), network.start(2, *urls[2])
+    for each in (one, two):
+        each.set_peers(urls)
+    connect(one, 2, two)
+    connect(two, 1, one)
+    frame = b"".join(seal(pack_header(KIND_RAFT, CLUSTER, 1, 2), message(b"balance=1000")))
+    relay = network.intruder(urls[2][0])
+    relay.send(frame.replace(b"1000", b"9000"))
+    relay.send(frame)
+    assert bodies(receive(two, 1)) == [b"balance=1000"]
+    (reason,) = two.rejections()
+    assert "0000000000000001" in reason
+    two.read_events()
+    assert two.link_state(1).closed_count == 1
+    wait_until(lambda: not one.receive(9) and one.link_state(2).closed_count == 1, one)
+    # A closed link would make a follower suspect its leader.
+    assert not one.link_state(2).is_closed

@@ -89,7 +89,7 @@ def test_one_that_is_down_and_one_that_talks_nonsense_do_not_matter() -> None:
         return MembersResponse(0xC, 1, 9, members)
 
     cluster = {"b": (own,), "c": (down,)}
-    with PlayedMember(1, respond) as member, PlayedMember(3, lambda _: b"\xc1") as odd:
+    with PlayedMember(1, respond) as member, PlayedMember(3, lambda _: b"\x92\x01\xc1") as odd:
         cluster |= {"a": (member.url,), "d": (odd.url,)}
         assert query_identity(JoinConfig.of("b", cluster), (own,))[:2] == (0xC, 7)
 

@@ -1,0 +1,62 @@
+"""Adds a checksum to a frame between members, and verifies it.
+
+The body of a frame is a MessagePack array. A *sealed* frame has the CRC32C of all its earlier bytes as one more element
+of that array, and gives the array's length in 32 bits, which no encoder does for a short array:
+
+    head | 0xDD, length + 1 (4 bytes) | elements | 0xCE, checksum (4 bytes, little-endian)
+
+A decoder skips elements that it does not know, so a member that does not verify checksums reads a sealed frame like any
+other. Nothing is negotiated, and so a new connection has no unprotected first frames.
+"""
+
+from __future__ import annotations
+
+from typing import Final
+
+import google_crc32c
+
+_crc: Final = google_crc32c.value
+_FIXARRAY: Final = 0x90
+_ARRAY16: Final = 0xDC
+_ARRAY32: Final = 0xDD
+_ARRAY32_BYTES: Final = 5
+_UINT32: Final = b"\xce"
+_TRAILER_BYTES: Final = 5
+#: The CRC32C of any bytes that end with their own little-endian CRC32C.
+_RESIDUE: Final = 0x48674BC7
+#: The start of an array of each length, as a sealed frame and as an encoder writes it.
+_SEALED_STARTS: Final = [b"\xdd" + (length + 1).to_bytes(4, "big") for length in range(255)]
+_PLAIN_STARTS: Final = [
+    bytes((_FIXARRAY + length,) if length < 16 else (_ARRAY16, 0, length)) for length in range(256)
+]
+
+
+def seal(head: bytes, message: bytes) -> tuple[bytes, bytes]:
+    """Return the frame that holds ``head`` and an encoded message, and the checksum that must follow it."""
+    is_long = message[0] == _ARRAY16
+    length = message[2] if is_long else message[0] - _FIXARRAY
+    assert 0 <= length < (255 if is_long else 16), "a message is a short array"
+    elements = memoryview(message)[3 if is_long else 1 :]
+    content = b"".join((head, _SEALED_STARTS[length], elements, _UINT32))
+    checksum: int = _crc(content)
+    return content, checksum.to_bytes(4, "little")
+
+
+def unseal(frame: bytes, body_start: int, message_start: int) -> memoryview | None:
+    """Return a frame from ``body_start`` on, as it was before `seal`, or None if it is damaged.
+
+    The encoded message begins at ``message_start``. A frame that is not sealed cannot be verified, and is accepted.
+    """
+    view = memoryview(frame)
+    elements_start = message_start + _ARRAY32_BYTES
+    # Either sign shows a seal, so that no single flipped bit can remove it. No message has the length 0 or the tag 0.
+    is_sealed = len(frame) >= elements_start + _TRAILER_BYTES and (
+        frame[message_start] == _ARRAY32 or not frame[message_start + 1] | frame[message_start + 2]
+    )
+    if not is_sealed:
+        return view[body_start:]
+    if _crc(frame) != _RESIDUE:
+        return None
+    start = _PLAIN_STARTS[frame[elements_start - 1] - 1]
+    elements = view[elements_start:-_TRAILER_BYTES]
+    return memoryview(b"".join((frame[body_start:message_start], start, elements)))
