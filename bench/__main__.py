@@ -125,7 +125,7 @@ def _check(arguments: argparse.Namespace) -> int:
         require_go("loadgen")
     except (BuildUnavailable, BuildFailed) as error:
         if arguments.benchmark != "fsync":
-            raise Refused(f"{error}, or run `make bench-sweep SWEEP=fsync`") from error
+            raise Refused(f"{error}, or run `make suite NAME=bench-sweep SWEEP=fsync`") from error
         print(f"bench: {error}\nbench: {WITHOUT_GO}")
     return 0
 

@@ -57,7 +57,7 @@ _ONLY_IF_ASKED = {
 _INTEGRATION_SECONDS = 300
 #: The allocations between two garbage collections. With Python's default, collections take a tenth of the time.
 _GC_ALLOCATIONS = 20_000
-#: `make test-newest` checks zetcd with the new collector as users have it.
+#: `make suite NAME=test-newest` checks zetcd with the new collector as users have it.
 _TUNES_GC = sys.version_info < (3, 14)
 
 

@@ -19,7 +19,7 @@ _CASE = "tests/surroundings/test_cases.py::test_that"
 _LOAD = "tests/rig/test_load.py::test_zetcd_serves_what_etcd_serves"
 _SEARCH = "tests/search/test_search.py::test_no_order_of_events_breaks_a_promise"
 _OPERATOR = "tests/simulation/operator/test_operator_simulation.py::test_the_invariants_hold_under_random_faults"
-#: `make test-overlapping` runs these. Each prefix of a test id maps to the test that covers the same area in CI.
+#: The suite test-overlapping runs these. Each prefix of a test id maps to the test that covers the same area in CI.
 OVERLAPPING = {
     f"{_REAL}/test_disasters.py::test_one_command": "tests/unit/offline/test_rejoin.py",
     f"{_REAL}/test_disasters.py::test_members_with_new_addresses_keep_every_write[two": (

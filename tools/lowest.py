@@ -1,4 +1,4 @@
-"""`python tools/lowest.py`: prints the requirements for `make test-lowest`.
+"""`python tools/lowest.py`: prints the requirements for `make suite NAME=test-lowest`.
 
 Each dependency is pinned to the lowest version that pyproject.toml allows. The test tools use the versions in the lock
 file.

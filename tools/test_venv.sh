@@ -1,5 +1,5 @@
 #!/usr/bin/env bash
-# Creates the environment of `make test-lowest` or `make test-newest` in build/.
+# Creates the environment of `make suite NAME=test-lowest` or `make suite NAME=test-newest` in build/.
 #   tools/test_venv.sh lowest|newest PYTHON
 set -euo pipefail
 

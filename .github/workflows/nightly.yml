@@ -27,7 +27,7 @@ jobs:
           persist-credentials: false
       - id: plan
         run: |
-          suites=$(make long-suites 2>>"$GITHUB_STEP_SUMMARY")
+          suites=$(python3 -m tools.suites.long --list 2>>"$GITHUB_STEP_SUMMARY")
           printf 'suites=%s\ndate=%s\n' "$suites" "$(date --utc +%F)" >>"$GITHUB_OUTPUT"
 
   suite:

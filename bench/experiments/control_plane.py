@@ -153,7 +153,7 @@ def arguments() -> argparse.Namespace:
     for name in PROGRAMS:
         if not shutil.which(options.programs / name):
             parser.error(
-                f"{options.programs} has no {name}; `make bench-control-plane` installs it"
+                f"{options.programs} has no {name}; `make suite NAME=bench-control-plane` installs it"
             )
     return options
 

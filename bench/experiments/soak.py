@@ -61,7 +61,9 @@ def main() -> int:
     if directory is None:
         directory, program = chosen["output"], shutil.which(chosen["program"])
         if program is None:
-            parser.error(f"there is no program {chosen['program']}; `make soak` installs one")
+            parser.error(
+                f"there is no program {chosen['program']}; `make suite NAME=soak` installs one"
+            )
         if (directory / FILE_NAME).exists():
             parser.error(f"--output: {directory} holds the samples of another run")
         directory.mkdir(parents=True, exist_ok=True)

@@ -274,7 +274,9 @@ def arguments() -> argparse.Namespace:
     options = parser.parse_args()
     found = shutil.which(options.program)
     if found is None:
-        parser.error(f"there is no program {options.program}; `make bench-standby` installs one")
+        parser.error(
+            f"there is no program {options.program}; `make suite NAME=bench-standby` installs one"
+        )
     options.program = Path(found)
     return options
 

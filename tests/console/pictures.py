@@ -1,7 +1,7 @@
 """Takes screenshots of every page in light and dark mode, at desktop width and at 390 px.
 
-Run this script with `make console-pictures`. The screenshots are saved in build/console-pictures for review, and those
-used in the manual are copied to docs/images.
+Run this script with `make suite NAME=console-pictures`. The screenshots are saved in build/console-pictures
+for review, and those used in the manual are copied to docs/images.
 """
 
 from __future__ import annotations

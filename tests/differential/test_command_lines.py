@@ -13,7 +13,7 @@ from bench.peers.build import BuildUnavailable, build_program
 from tests.differential.tools.deliberate import DELIBERATE
 from tests.integration.name_server import has_namespaces
 
-#: `make command-lines` begins with the same lines, and runs many more.
+#: `make suite NAME=command-lines` begins with the same lines, and runs many more.
 COUNT = 40
 
 

@@ -72,7 +72,7 @@ async def client_and_lock(cluster, job):
 
 
 def new_scheduler(job):
-    # Only `make test-frameworks` installs APScheduler, but every test run imports this file.
+    # Only `make suite NAME=test-frameworks` installs APScheduler, but every test run imports this file.
     from apscheduler.schedulers.asyncio import AsyncIOScheduler  # noqa: PLC0415
     from apscheduler.schedulers.background import BackgroundScheduler  # noqa: PLC0415
 

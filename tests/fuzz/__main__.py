@@ -1,4 +1,4 @@
-"""Implements `make fuzz`, which runs the targets in tests/fuzz and stops at the first failure."""
+"""Implements `make suite NAME=fuzz`, which runs the targets in tests/fuzz and stops at the first failure."""
 
 from __future__ import annotations
 

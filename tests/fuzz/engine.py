@@ -68,6 +68,6 @@ def run(name: str, seeds: range) -> None:
             target.feed(data)
         except Exception as error:
             error.add_note(
-                f"replay: make fuzz TARGET={name} SEED={seed} COUNT=1\ninput: {data[:2000]!r}"
+                f"replay: make suite NAME=fuzz TARGET={name} SEED={seed} COUNT=1\ninput: {data[:2000]!r}"
             )
             raise

@@ -1,4 +1,4 @@
-"""Runs each fuzz target briefly with fixed inputs. Use `make fuzz` for a long run."""
+"""Runs each fuzz target briefly with fixed inputs. Use `make suite NAME=fuzz` for a long run."""
 
 from __future__ import annotations
 

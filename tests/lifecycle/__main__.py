@@ -1,4 +1,4 @@
-"""Implements `make lifecycle`, which runs seeded cluster lifecycles and keeps the files of failed runs."""
+"""Implements `make suite NAME=lifecycle`, which runs seeded cluster lifecycles and keeps the files of failed runs."""
 
 from __future__ import annotations
 

@@ -1,6 +1,6 @@
 """Runs two cluster lifecycles, and checks that the write record detects lost and unexpected keys.
 
-Use `make lifecycle` to run more lifecycles.
+Use `make suite NAME=lifecycle` to run more lifecycles.
 """
 
 from __future__ import annotations

@@ -1,4 +1,4 @@
-"""Outages that look like a loss of data, although every disk survives. `make disasters` draws them."""
+"""Outages that look like a loss of data, although every disk survives. `make suite NAME=disasters` draws them."""
 
 from __future__ import annotations
 

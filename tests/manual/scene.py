@@ -1,4 +1,4 @@
-"""The cluster and the administrator of `make disasters`.
+"""The cluster and the administrator of `make suite NAME=disasters`.
 
 The administrator types only what ``zetcd recover`` prints. The test numbers and counts the writes, so the expected keys
 do not depend on anything that zetcd reports.

@@ -1,7 +1,8 @@
 """Runs seeded sequences of setup procedures. Each ends by destroying all machines and restoring the cluster.
 
-Run it with `make setup-sequences`. A seed selects the procedures, but not their timing.
-With ``--disasters`` (`make disasters`), a seed draws one of `tests.manual.disasters` or `tests.manual.outages` instead.
+Run it with `make suite NAME=setup-sequences`. A seed selects the procedures, but not their timing.
+With ``--disasters`` (`make suite NAME=disasters`), a seed draws one of `tests.manual.disasters` or
+`tests.manual.outages` instead.
 """
 
 from __future__ import annotations
@@ -119,7 +120,7 @@ def main() -> int:
         print(f"{count} of {given.count} seeds: {outcome}")
     for seed in failed:
         print(
-            f"replay with: make {'disasters' if given.disasters else 'setup-sequences'} SEED={seed}"
+            f"replay with: make suite NAME={'disasters' if given.disasters else 'setup-sequences'} SEED={seed}"
         )
     return 1 if failed else 0
 

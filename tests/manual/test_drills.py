@@ -1,6 +1,6 @@
 """Types the manual's two rehearsals beside a running cluster, which must not notice them.
 
-The tests share one production cluster. Run them with `make test-recovery`.
+The tests share one production cluster. Run them with `make suite NAME=test-recovery`.
 """
 
 from __future__ import annotations

@@ -1,6 +1,7 @@
 """Moves three machines of ``zetcd init`` to another subnet, and then restores them from disk images.
 
-The administrator types only what zetcd prints. The tests form a single scenario. Run them with `make test-recovery`.
+The administrator types only what zetcd prints. The tests form a single scenario.
+Run them with `make suite NAME=test-recovery`.
 """
 
 from __future__ import annotations

@@ -1,7 +1,7 @@
 """Tests that a cluster made by init has a backup that restores, under a real systemd.
 
-`make test-overlapping` runs the disasters and the short sequence, and `make test-setup` those marked ``systemd``.
-`make setup-sequences` and `make disasters` run seeded sequences.
+The suite test-overlapping runs the disasters and the short sequence, and test-setup those marked ``systemd``.
+`make suite NAME=setup-sequences` and `make suite NAME=disasters` run seeded sequences.
 """
 
 from __future__ import annotations

@@ -1,6 +1,6 @@
 """Follows docs/setup.md on three systemd machines, simulating two years and the loss of every machine.
 
-The tests form a single scenario and must run in order. Run them with `make test-setup`.
+The tests form a single scenario and must run in order. Run them with `make suite NAME=test-setup`.
 """
 
 from __future__ import annotations

@@ -1,6 +1,6 @@
 """Follows docs/standby.md on systemd machines, with the cluster that ``zetcd init`` creates as the primary.
 
-The tests form a single scenario and must run in order. Run them with `make test-setup`.
+The tests form a single scenario and must run in order. Run them with `make suite NAME=test-setup`.
 """
 
 from __future__ import annotations

@@ -71,7 +71,7 @@ HISTORIES: Final = (
         ),
         NamedTests(
             ("tests/unit/core/raft/test_election.py",),
-            "takes three timeouts and two stalls: make search finds it",
+            "takes three timeouts and two stalls: the suite search finds it",
         ),
     ),
     Mutant(

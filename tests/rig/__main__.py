@@ -94,7 +94,7 @@ def _compare(options: argparse.Namespace) -> int:
         print(*names, sep="\n")
         return 0
     if "tree" in options.systems and not options.sources and not is_compiled():
-        raise CannotStart("this tree is not compiled; use make compare, or --sources")
+        raise CannotStart("this tree is not compiled; use `make suite NAME=compare`, or --sources")
     if len(options.systems) == 1:
         raise CannotStart("--systems names one system; it must name at least two")
     if options.publish and (options.systems != ["tree", "etcd"] or names != list(table.CELLS)):

@@ -1,4 +1,4 @@
-"""The rows of `make layouts`: the ways to deploy a cluster and to impair its disks, and how a seed chooses."""
+"""The rows of the suite layouts: the ways to deploy a cluster and to impair its disks, and how a seed chooses."""
 
 from __future__ import annotations
 

@@ -33,7 +33,7 @@ def seeded(main: Callable[..., None]) -> click.Command:
 
 @dataclass(frozen=True)
 class Suite:
-    """A long suite, which ``make`` runs as ``target``."""
+    """A long suite, which ``make suite`` runs under the name ``target``."""
 
     target: str
     #: Runs the seeds of one cluster in an empty directory. It raises if a guarantee is violated, and calls
@@ -58,9 +58,7 @@ class Suite:
             failed = [each for each, is_ok in zip(clusters, results, strict=True) if not is_ok]
         click.echo(f"{count - sum(map(len, failed))} of {count} seeds passed")
         if failed:
-            replay = (
-                f"make {self.target} SEED={failed[0][0]} COUNT={len(failed[0])} {self.variables}"
-            )
+            replay = f"make suite NAME={self.target} SEED={failed[0][0]} COUNT={len(failed[0])} {self.variables}"
             raise SystemExit(f"failed: {list(itertools.chain(*failed))}; replay with: {replay}")
 
     def cluster_of(self, seed: int) -> int:

@@ -99,8 +99,8 @@ def _memory_samples(nodes: list[Node]) -> Iterator[list[int]]:
 
 class Story(NamedTuple):
     name: str
-    #: The story's size in CI and in `make test-load`, in units that the driver defines. CI skips the story if its
-    #: short size is 0.
+    #: The story's size in CI and in `make suite NAME=test-load`, in units that the driver defines. CI skips the story
+    #: if its short size is 0.
     short: int
     full: int
     members: int = 1

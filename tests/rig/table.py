@@ -1,4 +1,4 @@
-"""The table of `make compare`: every event under every condition, and single cells for what those miss."""
+"""The table of `make suite NAME=compare`: every event under every condition, and single cells for what those miss."""
 
 from __future__ import annotations
 

@@ -1,4 +1,4 @@
-"""Implements ``make robustness``, which runs test rounds, reports progress and prints a summary table."""
+"""Implements ``make suite NAME=robustness``, which runs test rounds, reports progress and prints a summary table."""
 
 from __future__ import annotations
 

@@ -1,4 +1,4 @@
-"""Implements `make cutovers`, which migrates from etcd under load while killing processes at random.
+"""Implements `make suite NAME=cutovers`, which migrates from etcd under load while killing processes at random.
 
 The source is a three-member etcd cluster with TLS and authentication.
 

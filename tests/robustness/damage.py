@@ -1,4 +1,4 @@
-"""Implements ``make damage``, which corrupts files on some or all members (see `faults.bit_rot`).
+"""Implements ``make suite NAME=damage``, which corrupts files on some or all members (see `faults.bit_rot`).
 
 Each round has its own seed, and many rounds run on the same cluster.
 """

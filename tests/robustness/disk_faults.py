@@ -1,4 +1,4 @@
-"""Implements ``make disk-faults``, which injects faults into real block devices (see `faults.devices`).
+"""Implements ``make suite NAME=disk-faults``, which injects faults into real block devices (see `faults.devices`).
 
 The rounds are short, and include process kills and power loss.
 """

@@ -1,4 +1,4 @@
-"""Implements `make failovers`, which tests random role swaps and disasters between two regions.
+"""Implements `make suite NAME=failovers`, which tests random role swaps and disasters between two regions.
 
 The regions run behind HAProxy and are under load.
 

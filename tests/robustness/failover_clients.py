@@ -1,4 +1,4 @@
-"""The clients that `make failovers` runs through the load balancer, and the checks on their results."""
+"""The clients that `make suite NAME=failovers` runs through the load balancer, and the checks on their results."""
 
 from __future__ import annotations
 

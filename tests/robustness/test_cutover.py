@@ -1,4 +1,4 @@
-"""Runs a single round of `make cutovers`."""
+"""Runs a single round of `make suite NAME=cutovers`."""
 
 from __future__ import annotations
 

@@ -1,4 +1,4 @@
-"""Runs a few damage rounds on one encrypted cluster. Use `make damage` for a longer run."""
+"""Runs a few damage rounds on one encrypted cluster. Use `make suite NAME=damage` for a longer run."""
 
 from __future__ import annotations
 

@@ -1,4 +1,4 @@
-"""The search scenarios, each with small bounds for CI and larger bounds for ``make search``."""
+"""The search scenarios, each with small bounds for CI and larger bounds for ``make suite NAME=search``."""
 
 from __future__ import annotations
 

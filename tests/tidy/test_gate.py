@@ -1,4 +1,4 @@
-"""Tests the release's gate in a small repository with its own make targets."""
+"""Tests the release's gate in a small repository with its own suites."""
 
 import os
 import subprocess
@@ -19,6 +19,7 @@ from tools.suites.verdicts import FAILED, NOT_RUN, PASSED, judge
 
 GOOD, FLAKY, HANGS = Suite("good", 1, "COUNT=3"), Suite("flaky", 1), Suite("hangs", 1)
 MAKEFILE = """
+suite: $(NAME)
 good: ; @echo good $(COUNT) $(SEED) >>ran; echo left out: a_story
 flaky: ; @echo flaky >>ran; test -e mended
 edits: ; @echo >>Makefile
@@ -27,7 +28,7 @@ hangs: ; @trap 'touch tidied' INT; setsid sleep 600 & sh -c "echo $$! >pid; exec
 
 
 def rounds(**counts):
-    """Return the last line of `make robustness`, as the suite itself writes it."""
+    """Return the last line of `make suite NAME=robustness`, as the suite itself writes it."""
     verdicts = (Verdict[name] for name in Counter(counts).elements())
     return totals_of([Report(1, "a fault", 1, each) for each in verdicts])
 
@@ -62,13 +63,13 @@ def _repository(tmp_path, monkeypatch):
         (0, rounds(PASSED=13, VOID=12), PASSED),
         (0, rounds(PASSED=9, NOT_AVAILABLE=1), NOT_RUN),
         (0, rounds(PASSED=10, VOID=1), PASSED),
-        (2, "needs root\nmake: *** [Makefile:9: compare] Error 2", NOT_RUN),
-        (2, "a cell is worse\nmake: *** [Makefile:9: compare] Error 1", FAILED),
-        (2, "== 1 error in 1.00s ==\nmake: *** [Makefile:9: compare] Error 2", FAILED),
+        (2, "needs root\nmake: *** [Makefile:9: suite] Error 2", NOT_RUN),
+        (2, "a cell is worse\nmake: *** [Makefile:9: suite] Error 1", FAILED),
+        (2, "== 1 error in 1.00s ==\nmake: *** [Makefile:9: suite] Error 2", FAILED),
     ],
 )
 def test_an_exit_code_alone_passes_nothing(code, log, verdict):
-    assert judge("compare", code, log)[0] == verdict
+    assert judge(code, log)[0] == verdict
 
 
 @pytest.mark.slow

@@ -11,11 +11,13 @@ from pathlib import Path
 
 import pytest
 
-from tools.suites import commands, gate
+from tools.suites import catalog, commands, gate
 
 ROOT = Path(__file__).parents[2]
 #: Exclude the variables of the make or the workflow that runs this test.
 ENVIRONMENT = {"PATH": os.environ["PATH"]}
+MAKEFILE = (ROOT / "Makefile").read_text()
+TARGETS = set(re.findall(r"(?m)^([a-z0-9-]+):", MAKEFILE))
 
 
 def run(*command, folder=ROOT, **variables):
@@ -23,24 +25,42 @@ def run(*command, folder=ROOT, **variables):
     return subprocess.run(command, check=False, **options)
 
 
-def test_the_nightly_matrix_lists_targets_and_includes_the_simulator():
-    suites = json.loads(run("make", "long-suites").stdout)
-    targets = re.findall(r"^  ([\w-]+) ", run("make", "help-all").stdout, re.MULTILINE)
-    assert {each.partition(":")[0] for each in suites} <= set(targets)
+def listed(text):
+    return re.findall(r"(?m)^  ([\w-]+) ", text)
+
+
+def test_the_nightly_matrix_lists_suites_and_includes_the_simulator():
+    suites = json.loads(run(sys.executable, "-S", "-m", "tools.suites.long", "--list").stdout)
+    assert {each.partition(":")[0] for each in suites} <= set(catalog.SUITES)
     assert {"sim", "sim:REPAIR=1", "test-overlapping"} <= set(suites)
 
 
-def test_make_alone_lists_the_everyday_targets_and_names_the_full_list():
-    *targets, _, hint = run("make").stdout.splitlines()
-    assert len(targets) == 12
-    assert set(targets) < set(run(*hint.split()[-2:]).stdout.splitlines())
+def test_make_alone_lists_every_target_and_there_are_at_most_thirty():
+    assert {"help", *listed(run("make").stdout)} == TARGETS
+    assert len(TARGETS) <= 30
 
 
-def test_each_forwarded_target_has_commands_whose_modules_exist():
-    forwarded = re.findall(
-        r"^([\w-]+):.*\n\t@\$\(FORWARD", (ROOT / "Makefile").read_text(), re.MULTILINE
-    )
-    assert sorted(forwarded) == sorted(commands.scripts())
+@pytest.mark.parametrize(("words", "code"), [((), 0), (("NAME=damages",), 2)])
+def test_without_a_known_name_make_lists_the_suites_and_their_options(words, code):
+    done = run("make", "suite", *words, NAME="a-host")
+    assert done.returncode == code
+    assert listed(done.stdout) == list(catalog.SUITES)
+    assert "STORY=removal" in done.stdout
+    assert ("no suite damages" in done.stderr) == bool(code)
+
+
+@pytest.mark.parametrize("words", [("suite", "NAME=protocol"), ("protocol",)])
+def test_make_builds_the_wheel_before_a_suite_unless_the_sources_are_selected(words):
+    *before, last = run("make", "--dry-run", *words).stdout.splitlines()
+    assert before[-1].startswith("tools/wheel.sh")
+    assert last.endswith("tools.suites.commands 'protocol'")
+    assert "wheel.sh" not in run("make", "--dry-run", *words, "ZETCD_COMPILE=0").stdout
+
+
+def test_each_suite_has_prerequisites_and_commands_whose_modules_exist():
+    assert sorted(catalog.SUITES) == sorted(commands.scripts())
+    needed = {x for each in catalog.SUITES.values() for x in each.prerequisites.split()}
+    assert needed <= set(re.findall(r"(?m)^(\w+) *:=", MAKEFILE))
     modules = re.findall(r"(?:-m|tests\.crashes) (?=(\w+\.[\w.]+))", str(commands.scripts()))
     assert "tests.robustness.damage" in modules
     assert [each for each in modules if not find_spec(each)] == []
@@ -60,14 +80,16 @@ def test_a_first_seed_keeps_the_length_of_a_suite(variable, count):
 
 
 def test_a_failure_stops_no_other_suite_and_prints_its_replay(tmp_path):
-    (tmp_path / "Makefile").write_text("bad:\n\t@false\ngood:\n\t@echo $(FIRST_SEED) > ran\n")
+    (tmp_path / "Makefile").write_text(
+        "suite: $(NAME)\nbad:\n\t@false\ngood:\n\t@echo $(FIRST_SEED) > ran\n"
+    )
     summary = tmp_path / "summary"
     command = (sys.executable, "-m", "tools.suites.long", "--date=2027-01-02", "bad:MILD=1", "good")
     done = run(*command, folder=tmp_path, GITHUB_STEP_SUMMARY=str(summary), PYTHONPATH=str(ROOT))
     assert done.returncode == 1
     assert (tmp_path / "ran").read_text() == "27010200000\n"
     for text in (done.stdout, summary.read_text()):
-        assert text.endswith("\n\n    make bad MILD=1 FIRST_SEED=27010200000\n")
+        assert text.endswith("\n\n    make suite NAME=bad MILD=1 FIRST_SEED=27010200000\n")
 
 
 def test_ci_installs_the_tools_that_build_the_c_client():

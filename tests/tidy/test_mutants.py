@@ -1,4 +1,4 @@
-"""Checks that the mutations used by `make mutants` still apply to the code, so that they cannot go stale."""
+"""Checks that the mutations used by `make suite NAME=mutants` still apply to the code, so that they cannot go stale."""
 
 from __future__ import annotations
 

@@ -16,7 +16,6 @@ import pytest
 
 from tests.tiers import TURNS
 from tools.suites import commands, gate
-from tools.suites.long import make_command
 
 _MAKEFILE = Path(__file__).parents[2] / "Makefile"
 _CI = ("test", "test-interpreted", "test-extended", "charts")
@@ -26,13 +25,13 @@ for _option in ("-m", "-k", "-n", "-o", "--timeout"):
 _PARSER.add_argument("--turn", type=int)
 
 
-def _runs_of_pytest(target, *assignments):
-    """Yield the options and the paths of each run of pytest that make starts for a target."""
+def _runs_of_pytest(name, *assignments):
+    """Yield the options and the paths of each run of pytest that a suite or `make test` starts."""
     variables = dict.fromkeys(commands.VARIABLES, "") | dict(x.split("=", 1) for x in assignments)
     with patch.dict(os.environ, variables):
-        script = "\n".join(commands.scripts().get(target, ()))
-    recipe = re.search(rf"(?m)^{target}:.*\n((\t.*\n)*)", _MAKEFILE.read_text())[1]
-    script += "\n" + re.sub(r"(-n )?\$\(.*?\)(,3\))?", "", recipe)
+        recipe = re.search(r"(?m)^test:.*\n(.*)", _MAKEFILE.read_text())[1]
+        fast = re.sub(r"(-n )?\$\(.*?\)(,3\))?", "", recipe)
+        script = "\n".join((commands.scripts() | {"test": [fast]})[name])
     for line in re.findall(r"-m pytest ([^|\n]*)", script):
         words = subprocess.check_output(["bash", "-c", f"printf '%s\\n' {line}"], text=True)
         options, rest = _PARSER.parse_known_args(words.splitlines())
@@ -47,7 +46,7 @@ class _Claims:
     @pytest.hookimpl(wrapper=True)
     def pytest_collection_modifyitems(self, session, config, items):
         config.pluginmanager.unregister(self)
-        parts = [[*make_command(x.name)[1:], *shlex.split(x.size)] for x in gate.PARTS]
+        parts = [[*x.name.split(":", 1), *shlex.split(x.size)] for x in gate.PARTS]
         left = list(items)
         for options, paths in (x for words in (*zip(_CI), *parts) for x in _runs_of_pytest(*words)):
             config.option.markexpr, config.option.keyword = options.m, options.k

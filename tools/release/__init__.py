@@ -1,1 +1,1 @@
-"""Builds and checks the files of a release. The Makefile's `publish` targets upload them."""
+"""Builds and checks the files of a release. `make publish` uploads them."""

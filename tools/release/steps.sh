@@ -1,5 +1,5 @@
 #!/usr/bin/env bash
-# The steps that build and publish a release. Each is the make target of the same name, and takes its variables.
+# The steps that build and publish a release. Each takes the variables of the make target that runs it.
 #   tools/release/steps.sh STEP BIN     BIN holds the virtual environment's programs
 set -euo pipefail
 
@@ -73,10 +73,17 @@ case $step in
       fail "check out the tag $TAG without local changes"
     fi
     ;;
-  check-release)
+  publish)
+    # A package index never replaces a file, so the packages go last. Each part can run again after a failure.
+    all="images charts site files packages"
+    read -ra parts <<<"${PARTS:-$all}"
+    for part in "${parts[@]}"; do
+      [[ " $all " = *" $part "* ]] || fail "there is no part $part; choose PARTS from: $all"
+      [ "$part" != packages ] || [ -n "$INDEX" ] || fail "set INDEX to pypi, or to the upload URL of another package index"
+    done
     need_built files release
-    cd dist/release
-    sha256sum --check --quiet SHA256SUMS
+    (cd dist/release && sha256sum --check --quiet SHA256SUMS)
+    for part in "${parts[@]}"; do "$0" "publish-$part" "$bin"; done
     ;;
   publish-images)
     need_built images release-images

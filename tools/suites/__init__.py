@@ -1,6 +1,7 @@
 """Runs the tests and benchmarks behind the Makefile's targets.
 
-commands   the commands of each target, and the options that make's variables become
+catalog    the suites of `make suite`, with their descriptions and prerequisites
+commands   the commands of each suite, and the options that make's variables become
 long       the list of long suites, with their needs and their sizes in the gate; `make test-long`
 gate       `make gate`, which runs the parts, records their results and prints the table
 guard      bounds one part in time, and ends its processes

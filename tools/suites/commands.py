@@ -1,6 +1,6 @@
-"""`python -m tools.suites.commands [--show] TARGET`: runs or prints the commands of a make target.
+"""`python -m tools.suites.commands [--show] NAME`: runs or prints the commands of a suite.
 
-Make builds the target's prerequisites first, and passes its variables in the environment. The commands are shell
+Make builds the suite's prerequisites first, and passes its variables in the environment. The commands are shell
 lines, because variables such as PYTEST and DRIVER hold shell words.
 """
 
@@ -120,7 +120,7 @@ def workers() -> str:
 
 
 def shares(*commands: str) -> list[str]:
-    """Allow PYTEST to select no test in some of a target's runs of pytest."""
+    """Allow PYTEST to select no test in some of a suite's runs of pytest."""
     return [f"{each} || [ $? = 5 ]" if given("PYTEST") else each for each in commands]
 
 
@@ -168,6 +168,7 @@ def _tiers() -> dict[str, str | list[str]]:
         ),
         "test-races": "env ZETCD_ALL_ROUNDS=1 "
         + pytest("tests/integration/etcd_api/test_{auth,auth_members,passwords}.py"),
+        "fresh": f".ci/fresh {given('DEBIAN')}",
     }
 
 
@@ -269,6 +270,13 @@ def _clients_and_platforms() -> dict[str, str | list[str]]:
             f"env WEED={WEED} {pytest('tests/integration/test_backup_s3.py')}",
         ],
         "test-console": pytest("tests/console"),
+        "console-pictures": model("tests.console.pictures"),
+        "charts": [
+            'export PATH="$PATH:$PWD/build/helm/bin"',
+            "type helm shellcheck lua actionlint >/dev/null 2>&1 || tools/conda.sh helm",
+            "actionlint .github/workflows/*.yml",
+            pytest(workers(), "-m charts tests/charts", python=PYTHON),
+        ],
         "test-compose": pytest("-v -m compose tests/compose", python=PYTHON),
         "test-vm": pytest("-v -m vm tests/vm", match("-k"), python=PYTHON),
         "test-kubernetes": pytest(
@@ -303,19 +311,19 @@ def _benchmarks() -> dict[str, str | list[str]]:
 
 
 def scripts() -> dict[str, list[str]]:
-    """Return each target's shell lines."""
+    """Return each suite's shell lines."""
     found = _tiers() | _models() | _faults() | _clients_and_platforms() | _benchmarks()
     return {name: [lines] if isinstance(lines, str) else lines for name, lines in found.items()}
 
 
 def main() -> None:
-    """Become the shell that runs the target. Bash in turn becomes its last command, which so receives signals."""
+    """Become the shell that runs the suite. Bash in turn becomes its last command, which so receives signals."""
     known = scripts()
     parser = argparse.ArgumentParser(prog="python -m tools.suites.commands", description=__doc__)
     parser.add_argument("--show", action="store_true", help="print the commands, and run nothing")
-    parser.add_argument("target", choices=known, metavar="TARGET")
+    parser.add_argument("name", choices=known, metavar="NAME")
     arguments = parser.parse_args()
-    *first, last = known[arguments.target]
+    *first, last = known[arguments.name]
     script = "\n".join([*first, last if last.endswith("= 5 ]") else f"exec {last}"])
     if arguments.show:
         print(script)

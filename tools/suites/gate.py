@@ -126,7 +126,7 @@ class Gate:
         if code == guard.STOPPED:
             return FAILED, f"it was stopped; its limit is {limit:g} min", minutes, str(log), ()
         text = log.read_text(errors="replace")
-        return *judge(command[1], code, text), minutes, str(log), left_out(text)
+        return *judge(code, text), minutes, str(log), left_out(text)
 
     def _row(self, part: Suite) -> tuple[str, ...]:
         verdict, result = self.verdict(part), self.latest(part)

@@ -30,7 +30,7 @@ TOOLCHAINS = ("go", "npm", "cargo", "mvn")
 
 
 class Suite(NamedTuple):
-    #: A make target, optionally followed by a colon and one variable.
+    #: A suite of the catalog, optionally followed by a colon and one variable.
     name: str
     #: The estimated time of its part of the gate, on two cores.
     minutes: float
@@ -108,7 +108,7 @@ def cgroup_v1_missing() -> str:
 
 def make_command(name: str) -> list[str]:
     """Return the command that runs a suite in full."""
-    return ["make", *name.split(":", 1)]
+    return ["make", "suite", *f"NAME={name}".split(":", 1)]
 
 
 def print_matrix() -> None:

@@ -8,7 +8,7 @@ from tests.skips import ALLOWED
 from tests.tiers import LEFT_OUT
 
 PASSED, FAILED, NOT_RUN = "passed", "FAILED", "could not run"
-#: The totals with which pytest and `make robustness` end.
+#: The totals with which pytest and `make suite NAME=robustness` end.
 _TOTALS = re.compile(
     r"^(?:=+ (.*) in \d+\.\d+s.* =+|(\d+ passed, .* not available))$", re.MULTILINE
 )
@@ -21,7 +21,7 @@ def left_out(log: str) -> list[str]:
     return [each.removeprefix(LEFT_OUT) for each in log.splitlines() if each.startswith(LEFT_OUT)]
 
 
-def judge(target: str, code: int, log: str) -> tuple[str, str]:
+def judge(code: int, log: str) -> tuple[str, str]:
     """Return the verdict, and the reason or the totals."""
     lines = [each.strip() for each in log.splitlines() if each.strip()]
     last = next((each for each in reversed(lines) if not re.match(r"make(\[\d+\])?: ", each)), "")
@@ -31,7 +31,7 @@ def judge(target: str, code: int, log: str) -> tuple[str, str]:
         if re.search(r"\b[1-9]\d* (failed|error)", totals):
             return FAILED, totals
         # A suite exits with 2 if the machine cannot run it, and says why in its last line. make prints that code.
-        is_refused = re.search(rf" {target}\] Error 2$", log, re.MULTILINE)
+        is_refused = re.search(r" suite\] Error 2$", log, re.MULTILINE)
         return NOT_RUN if is_refused else FAILED, last
     skips = _SKIP.findall(log)
     if unexcused := [each for each in skips if not each.endswith(ALLOWED)]:

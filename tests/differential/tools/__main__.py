@@ -58,7 +58,7 @@ def _verdict(stage: Stage, seed: int) -> str:
             return "same" if met.ours.succeeded else "both refuse"
         if name := next((name for name, explains in DELIBERATE.items() if explains(met)), ""):
             return name
-    report = [f"make command-lines SEED={seed}", f"  {line}"]
+    report = [f"make suite NAME=command-lines SEED={seed}", f"  {line}"]
     for name, outcome in (("ours", met.ours), ("etcd", met.theirs)):
         report += [f"  {name} {part}: {getattr(outcome, part)!r:.900}" for part in parts]
         report += [] if outcome.succeeded else [f"  {name} stderr: {outcome.stderr[-200:]!r}"]

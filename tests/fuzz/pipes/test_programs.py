@@ -1,4 +1,4 @@
-"""Briefly tests the pipes' C code under sanitizers. Use `make fuzz-pipes` for a longer run."""
+"""Briefly tests the pipes' C code under sanitizers. Use `make suite NAME=fuzz-pipes` for a longer run."""
 
 from __future__ import annotations
 

@@ -78,7 +78,9 @@ def assert_stores_and_compacts(site, flags):
     assert "permission denied" not in Path("apiserver.log").read_text()
 
 
-@pytest.mark.skipif(not shutil.which(APISERVER), reason="needs kube-apiserver: make clients")
+@pytest.mark.skipif(
+    not shutil.which(APISERVER), reason="needs kube-apiserver: make suite NAME=clients"
+)
 class TestApiserver:
     def test_with_a_prefix_the_cluster_compacts(self, site, tmp_path):
         restart_with(site, 'retention = "1h"', 'retention = "10s"')

@@ -22,7 +22,9 @@ pytestmark = [
     pytest.mark.clients,
     pytest.mark.built,
     pytest.mark.timeout(900),
-    pytest.mark.skipif(not shutil.which(APISERVER), reason="needs kube-apiserver: make clients"),
+    pytest.mark.skipif(
+        not shutil.which(APISERVER), reason="needs kube-apiserver: make suite NAME=clients"
+    ),
 ]
 PATH = "/api/v1/namespaces/default/configmaps"
 OWN_KEY = b"/registry/configmaps/default/map-0"

@@ -1,6 +1,6 @@
 """Checks that an encrypted standby replicates and replaces each type of source, or reports why it cannot.
 
-Run these tests with `make test-sources`.
+Run these tests with `make suite NAME=test-sources`.
 """
 
 from __future__ import annotations

@@ -1,4 +1,4 @@
-"""Runs the operator simulator with a few seeds. Use `make sim-operator` to run more."""
+"""Runs the operator simulator with a few seeds. Use `make suite NAME=sim-operator` to run more."""
 
 import pytest
 
@@ -10,7 +10,7 @@ pytestmark = pytest.mark.simulation
 @pytest.mark.parametrize("first", range(1, 101, 20))
 def test_the_invariants_hold_under_random_faults(first):
     for seed in range(first, first + 20):
-        print(f"make sim-operator SEED={seed}")
+        print(f"make suite NAME=sim-operator SEED={seed}")
         live(Run(seed=seed))
 
 

@@ -1,6 +1,6 @@
 """Tests for the restrictions on compiled modules (see docs/internals/build.md).
 
-Use `make test-compiled` to test the compiled code itself.
+Use `make suite NAME=test-compiled` to test the compiled code itself.
 """
 
 from __future__ import annotations

@@ -1,6 +1,6 @@
 """Tests for the socket calls that actors make on every turn.
 
-The calls use pyzmq when run from source, and the extension module under `make test-compiled`.
+The calls use pyzmq when run from source, and the extension module under `make suite NAME=test-compiled`.
 """
 
 from __future__ import annotations

@@ -1,6 +1,6 @@
 """Tests for pipes that use the extension module or pyzmq at either end.
 
-Run `make test-compiled` to include the extension.
+Run `make suite NAME=test-compiled` to include the extension.
 """
 
 from __future__ import annotations
