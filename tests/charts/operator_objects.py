@@ -8,7 +8,6 @@ import sys
 
 import msgspec
 
-from zetcd import __version__
 from zetcd.operator import manifests
 from zetcd.operator.actions import CreatePod
 from zetcd.operator.names import Names
@@ -18,12 +17,8 @@ from zetcd.operator.world import Claim
 
 def objects_for(fields):
     spec = msgspec.convert(fields, Spec)
-    if __version__ == "0.3.0":
-        names = Names("main", "team", spec.tls.mode != "Disabled")
-        specs = manifests.services(names, has_native=spec.native is not None)
-    else:
-        names = Names.of("main", "team", spec.tls)
-        specs = manifests.services(names, spec)
+    names = Names.of("main", "team", spec.tls)
+    specs = manifests.services(names, spec)
     specs |= manifests.budget(names, 2)
     owner = manifests.Owner(names, "uid", "example.org/zetcd")
     storage = {"size": bytes_of(spec.storage.size), "class_name": spec.storage.class_name}

@@ -141,22 +141,8 @@ def test_a_missing_authority_of_an_installed_release_is_replaced_only_on_request
     assert [e for e in authorities if first[e]["data"] != second[e]["data"]] == [f"Secret/{secret}"]
 
 
-def test_the_names_of_the_operator_and_the_earlier_ones_mean_the_same():
-    shared = {"claim": "nfs", "to": "/backup/prod"}
-    earlier = render(
-        tls={"mode": "Generated"},
-        encryption={"keysSecret": "a"},
-        native={"keysSecret": "b"},
-        backup=shared | {"credentialsSecret": "c", "identitySecret": "d", "keep": "48h"},
-    )
-    names = {"credentials": {"name": "c"}, "identity": {"name": "d"}}
-    present = render(
-        tls={"mode": "Managed"},
-        encryption={"keys": {"name": "a"}},
-        native={"keys": {"name": "b"}},
-        backup=shared | names | {"to": "prod", "window": "48h"},
-    )
-    assert (list(earlier), pod_of(earlier)) == (list(present), pod_of(present))
+def test_the_archiver_gets_the_window_and_the_directory_on_the_claim():
+    present = render(backup={"claim": "nfs", "to": "prod", "window": "48h"})
     assert {"--keep=48h", "--to=/backup/prod"} <= set(containers_of(present)["backup"]["args"])
 
 

@@ -7,7 +7,6 @@ import shutil
 import signal
 import subprocess
 import sys
-import time
 from contextlib import suppress
 from pathlib import Path
 
@@ -17,11 +16,9 @@ import pytest
 
 from bench.systems.member import MemberProcess
 from tests.charts.rendering import containers_of, pod_of, render
-from tests.compatibility.released import environment_of, is_in_history
 from tests.integration.cluster import has_ended, wait_until
 from tests.ports import free_ports
 from tests.wording import mentions
-from zetcd.client import Client, put
 
 pytestmark = [pytest.mark.charts, pytest.mark.timeout(600)]
 
@@ -251,27 +248,6 @@ def test_a_member_is_started_only_with_the_root_password_which_is_never_replaced
         login = client.post("auth/authenticate", json={"name": "root", "password": "first"})
         token = {"Authorization": login.json()["token"]}
         assert client.post("kv/put", json={"key": "YQ=="}, headers=token).is_success
-
-
-@pytest.mark.skipif(not is_in_history(), reason="a shallow clone lacks the releases")
-def test_a_member_beside_those_of_0_3_0_is_started_only_after_its_first_scrub(new_pods):
-    pods = new_pods("main", image={"tag": "0.3.0"})
-    pods.variables = environment_of("0.3.0")
-    for number in pods.numbers:
-        pods.start(number, "zetcd")
-    pods.await_ready()
-    until(lambda: pods.probe(2).returncode == 0, "a member that cannot scrub")
-    # Write enough keys that the scrub finishes several seconds after the member becomes ready.
-    with Client(pods.url(0), timeout=PATIENCE_SECONDS) as client:
-        for batch in range(120):
-            client.txn().then(*(put(f"{batch}/{n}", "v") for n in range(125))).commit()
-    pods.stop(2, "zetcd")
-    pods.variables = {}
-    pods.start(2, "zetcd")
-    pods.await_ready()
-    until(lambda: pods.probe(2).returncode == 0 or time.sleep(1), "the scrub")
-    metrics = httpx2.get(f"{pods.url(2, 2381)}/metrics", trust_env=False, timeout=60).text
-    assert re.search(r'zetcd_scrub_last_round_time_seconds\S*"store"\S* [1-9]', metrics)
 
 
 def test_founders_that_start_early_do_not_make_the_last_one_wait(new_pods, tmp_path):

@@ -1,7 +1,6 @@
 """Tests charts/zetcd with `helm lint` and `helm template`. The installation tests are in tests/kubernetes."""
 
 import base64
-import json
 import re
 import subprocess
 
@@ -44,15 +43,15 @@ MATRIX = {
         "storage": {"size": "1Ti", "className": "fast"},
         "config": {"snapshot-count": 20_000_000, "raft": {"founding-wait": 1.5}, "cors": ["a"]},
         "tls": {"extraNames": ["db.example.org"], "extraAddresses": ["192.0.2.1"]},
-        "encryption": {"keysSecret": "keys"},
-        "native": {"keysSecret": "native"},
+        "encryption": {"keys": {"name": "keys"}},
+        "native": {"keys": {"name": "native"}},
         "backup": {
-            "to": "/backups/a",
+            "to": "/backup/a",
             "claim": "nfs",
-            "credentialsSecret": "s3",
+            "credentials": {"name": "s3"},
             "metadataCredentials": True,
             "recipients": [RECIPIENT],
-            "identitySecret": "identity",
+            "identity": {"name": "identity"},
         },
         "restore": {"archive": BUCKET, "revision": 20_000_000},
         "spread": {"hosts": "Preferred", "zones": "Required"},
@@ -95,14 +94,6 @@ def test_a_member_has_a_memory_volume_unless_the_values_mount_their_own():
     mount = {"name": "own", "mountPath": "/dev/shm"}
     objects = render(pod={"volumes": [memory | {"name": "own"}], "volumeMounts": [mount]})
     assert "zetcd-memory" not in str(pod_of(objects))
-
-
-@pytest.mark.parametrize(
-    ("tag", "knows_it"),
-    [("", True), ("v0.10.1-rc1", True), ("0.3.0", False), ("latest", False), ("20261227", False)],
-)
-def test_only_releases_that_know_the_setting_disarm_nospace(tag, knows_it):
-    assert ("auto-disarm-nospace" in json.dumps(pod_of(render(image={"tag": tag})))) == knows_it
 
 
 def test_the_automatic_disarm_can_be_turned_off():
@@ -245,10 +236,17 @@ def test_texts_stay_texts():
         ({"tls": {"secrets": {"client": "c"}}}, "tls.secrets.client must"),
         ({"config": {"data-dir": "/tmp"}}, "config.data-dir is set by the chart"),
         ({"config": {"a = 1\nb": 2}}, "does not match pattern"),
-        ({"backup": {"to": "/backups"}}, "backup.to.*backup.claim"),
-        ({"backup": {"to": "/backups/../tmp", "claim": "a"}}, "backup.to.*backup.claim"),
+        ({"backup": {"to": "/backup"}}, "backup.to.*backup.claim"),
+        ({"backup": {"to": "/backup/../tmp", "claim": "a"}}, "backup.to.*backup.claim"),
         ({"backup": {"to": BUCKET, "recipients": [RECIPIENT]}}, "backup.identity.name"),
-        ({"native": {"keys": {"name": "a"}, "keysSecret": "b"}}, "native.keys.name is .a., but"),
+        ({"tls": {"mode": "Generated"}}, "Generated is now tls.mode: Managed"),
+        ({"encryption": {"keysSecret": "a"}}, "keysSecret is now encryption.keys.name"),
+        ({"native": {"keysSecret": "a"}}, "keysSecret is now native.keys.name"),
+        ({"backup": {"credentialsSecret": "a"}}, "is now backup.credentials.name"),
+        ({"backup": {"identitySecret": "a"}}, "is now backup.identity.name"),
+        ({"backup": {"keep": ""}}, "backup.keep is now backup.window"),
+        ({"backup": {"to": "/backups/a", "claim": "a"}}, "is now backup.to: /backup/a"),
+        ({"backup": {"claim": "a"}, "restore": {"archive": "/backups"}}, "archive: /backup. "),
         ({"restore": {"archive": BUCKET, "revision": 2, "mark": "a"}}, "at most one"),
         ({"restore": {"archive": BUCKET, "time": "10 minutes ago"}}, "restore.time"),
         ({"restore": {"revision": 2}}, "either snapshot, or archive"),

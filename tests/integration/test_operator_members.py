@@ -39,9 +39,7 @@ def test_another_member_at_the_address_of_a_pod_is_neither_believed_nor_called(
         )
 
 
-def test_the_operator_reads_the_scrub_and_manages_a_member_with_only_a_password(
-    tmp_path, monkeypatch
-):
+def test_the_operator_manages_a_member_with_only_a_password(tmp_path, monkeypatch):
     spec = Spec("0.5.0", Storage("8Gi"), tls=Tls("Disabled"), auth=Auth(SecretKey("root")))
     record = Record("uid", POD.incarnation, spec, template_of(replace(spec, version="0.4.0")))
     pods = (replace(POD, is_running=True),)
@@ -60,20 +58,20 @@ def test_the_operator_reads_the_scrub_and_manages_a_member_with_only_a_password(
                 await connections.client(POD.name).user_list()
             return seen
 
-    def is_scrubbed():
+    def lists_members():
         seen = asyncio.run(one_pass("secret"))
-        return seen.members and seen.answers[POD.name].is_scrubbed
+        return seen.members
 
     with Cluster(tmp_path, size=1) as cluster:
         for port in ("CLIENT_PORT", "METRICS_PORT"):
             monkeypatch.setattr(members, port, cluster.nodes[0].client_port)
         for module in (members, observe):
             monkeypatch.setattr(module, "QUERY_SECONDS", PATIENCE_SECONDS)
-        wait_until(is_scrubbed, "its first scrub")
+        wait_until(lists_members, "the member list")
         assert asyncio.run(one_pass("secret", enables=True)).lacks_authentication
         for wrong in ("", "other"):
             wait_until(
                 lambda p=wrong: asyncio.run(one_pass(p)).answers[POD.name].is_denied, "a refusal"
             )
-        wait_until(is_scrubbed, "the member list, with the password")
+        wait_until(lists_members, "the member list, with the password")
         assert not asyncio.run(one_pass("secret")).lacks_authentication

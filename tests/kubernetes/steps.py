@@ -26,16 +26,7 @@ def shared_claim(namespace, volume=None):
     )
 
 
-def limit_memory(namespace, release):
-    """Set a memory quota that exactly fits three pods of the release.
-
-    Before 0.4.0, the archiver container has no memory limit of its own.
-    """
-    archiver_mib = 1024
-    if release == "0.3.0":
-        archiver_mib = 256
-        spec = {"limits": [{"type": "Container", "default": {"memory": f"{archiver_mib}Mi"}}]}
-        head = {"apiVersion": "v1", "kind": "LimitRange", "metadata": {"name": "defaults"}}
-        namespace.apply(head | {"spec": spec})
-    hard = f"--hard=limits.memory={3 * (1024 + archiver_mib)}Mi"
+def limit_memory(namespace):
+    """Set a memory quota that exactly fits three pods, each with a member and an archiver."""
+    hard = f"--hard=limits.memory={3 * 2 * 1024}Mi"
     namespace.kubectl("create", "quota", "limits", hard)

@@ -202,17 +202,17 @@ def test_a_deleted_namespace_comes_back_twice_from_the_encrypted_archive(
         namespace.kubectl("create", "secret", "generic", "native", *native, cwd=tmp_path)
         for name in ("keys", "identity"):
             namespace.kubectl("create", "secret", "generic", name, f"--from-file={tmp_path / name}")
-        backup = {"to": "/backups", "claim": "backups", "identitySecret": "identity"}
+        backup = {"to": "/backup", "claim": "backups", "identity": {"name": "identity"}}
         backup["recipients"] = re.findall(r"age1\w+", made)[:1]
         main.install(
             backup=backup,
-            encryption={"keysSecret": "keys"},
-            native={"keysSecret": "native"},
+            encryption={"keys": {"name": "keys"}},
+            native={"keys": {"name": "native"}},
             **more,
         )
 
     install()
-    volume, restore = namespace.get("pvc", "backups")["spec"]["volumeName"], {"archive": "/backups"}
+    volume, restore = namespace.get("pvc", "backups")["spec"]["volumeName"], {"archive": "/backup"}
     for _ in range(2):
         client = writer(main.endpoints, main.tls())
         client.await_writes(20)
@@ -238,7 +238,7 @@ def test_a_deleted_namespace_comes_back_twice_from_the_encrypted_archive(
     survive(main, later, "volume deleted", lambda: main.delete_volumes("main-2"))
     assert "nothing is restored" in namespace.kubectl("logs", "main-2", "-c", "restore")
     later.check()
-    prove = ("zetcd", "backup", "prove", "/backups")
+    prove = ("zetcd", "backup", "prove", "/backup")
     namespace.kubectl("exec", "main-0", "-c", "backup", "--", *prove, "--wait=120s")
 
 
@@ -250,7 +250,7 @@ def test_one_member_without_tls_archives_its_last_write_and_takes_a_new_size(nam
     values = {
         "resources": LIMITED,
         "tls": {"mode": "Disabled"},
-        "backup": {"to": "/backups", "claim": "backups", "every": 3600},
+        "backup": {"to": "/backup", "claim": "backups", "every": 3600},
     }
     one.install(**values)
     one.zetcdctl("put", "last", "word")
@@ -265,7 +265,7 @@ def test_one_member_without_tls_archives_its_last_write_and_takes_a_new_size(nam
     ]
 
     namespace.kubectl("delete", "statefulset/main", "--cascade=orphan")
-    one.install(storage={"size": "24Gi"}, restore={"archive": "/backups"}, **values)
+    one.install(storage={"size": "24Gi"}, restore={"archive": "/backup"}, **values)
     assert one.zetcdctl("get", "last", "--print-value-only") == "word\n"
 
 

@@ -95,13 +95,6 @@ OPERATOR: Final = (
         "return False",
     ),
     _bug(
-        "an upgrade outruns the scrub",
-        "All members are upgraded before one has checked its store, and may all find the same damage.",
-        "rules/rollout.py",
-        "if begins_to_scrub and upgraded and not _intact(cluster):",
-        "if False:",
-    ),
-    _bug(
         "a pause is ignored",
         "A paused cluster is changed.",
         "decide.py",

@@ -17,7 +17,7 @@ from zetcd.health.verdict.repairs import REPAIRING
 from zetcd.messages.cluster import Member
 from zetcd.operator.actions import CreateClaim, MarkClaim, Save, State
 from zetcd.operator.names import Names, number_of
-from zetcd.operator.spec import Restore, Spec, Template, bytes_of, template_of
+from zetcd.operator.spec import Restore, Spec, Template, bytes_of, skips_releases, template_of
 from zetcd.operator.world import (
     ARCHIVE_CHECK,
     Claim,
@@ -264,9 +264,16 @@ class Cluster:
         return self.leader if self.leader in names or not names else names[0]
 
     def template_for(self, claim: Claim) -> Template:
-        """Return the template for a member's next pod. Template changes are rolled out one member at a time."""
+        """Return the template for a member's next pod.
+
+        Template changes are rolled out one member at a time, unless the two versions cannot run together.
+        """
         applied = self.record.applied
-        return applied if claim.template == applied.digest else self.template
+        if claim.template != applied.digest or skips_releases(
+            applied.version, self.template.version
+        ):
+            return self.template
+        return applied
 
     def save(self, **changes: object) -> Save:
         """Return an action that updates the given fields in the operator's record."""

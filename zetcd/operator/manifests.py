@@ -21,7 +21,7 @@ from zetcd.operator.names import (
     key_of,
 )
 from zetcd.operator.placement import placement_of
-from zetcd.operator.spec import Backup, Json, SecretName, Spec, Template, release_of
+from zetcd.operator.spec import Backup, Json, SecretName, Spec, Template
 from zetcd.operator.world import ARCHIVE_CHECK, Claim
 
 #: The fields of `Claim` that are stored as annotations.
@@ -69,8 +69,7 @@ _RESTORE_ONCE: Final = (
     f'{{ rm -rf {paths.DATA_PATH} && "$@" && sync && touch restored; }}'
 )
 #: A script that lists an archive's most recently modified clusters and their modification times. It lists only as many
-#: clusters as fit in a termination message, and is compatible with 0.3.0 images. The arguments are the termination
-#: message file and the archive location.
+#: clusters as fit in a termination message. The arguments are the termination message file and the archive location.
 LIST_ARCHIVE: Final = """\
 import json, os, subprocess, sys
 _, result, place = sys.argv
@@ -232,10 +231,13 @@ def job_pod(owner: Owner, order: CreateJob) -> Json:
     ]
     once = ["sh", "-c", _RESTORE_ONCE, "sh"]
     if source.survivor:
-        command = ["zetcdutl", "force-new-cluster", f"--data-dir={paths.DATA_PATH}"]
-        if release_of(order.template.version) >= (0, 5):
-            # Allow data loss, because the user chose this member after being shown what would be lost.
-            command.append("--min-index=1")
+        # Allow data loss, because the user chose this member after being shown what would be lost.
+        command = [
+            "zetcdutl",
+            "force-new-cluster",
+            f"--data-dir={paths.DATA_PATH}",
+            "--min-index=1",
+        ]
     elif source.snapshot:
         file = pod.mounted_path(source.snapshot, source.claim)
         command = [*once, "zetcdutl", "snapshot", "restore", file, *founder]

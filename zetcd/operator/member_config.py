@@ -11,7 +11,7 @@ from zetcd.config.rules import toml_of
 from zetcd.errors import ConfigError
 from zetcd.operator import names as paths
 from zetcd.operator.names import Names
-from zetcd.operator.spec import Json, Template, release_of
+from zetcd.operator.spec import Json, Template
 
 #: Settings that are reserved because the operator depends on them or derives them from other fields.
 _RESERVED: Final = (
@@ -83,9 +83,7 @@ def _table(
         "initial-cluster-token": incarnation,
         "quota-backend-bytes": template.quota_bytes,
     }
-    # Older releases reject this setting. On those releases, the operator disarms the alarm instead.
-    if release_of(template.version) >= (0, 4):
-        table.setdefault("auto-disarm-nospace", True)
+    table.setdefault("auto-disarm-nospace", True)
     if join:
         table["join"] = [names.peer_url(each) for each in join]
     else:

@@ -21,6 +21,9 @@ Json = dict[str, Any]
 
 _QUOTA_MAX: Final = 8 << 30
 
+#: The oldest release that accepts the settings and flags that the operator passes.
+_OLDEST_RELEASE: Final = (0, 5)
+
 
 class SpecPart(msgspec.Struct, frozen=True, rename="camel", omit_defaults=True):
     """Base class for the sections of the ``EtcdCluster`` spec."""
@@ -268,10 +271,28 @@ def versions_among(marks: Iterable[str]) -> list[str]:
 def version_conflict(version: str, others: Iterable[str]) -> str:
     """Return the reason that the cluster cannot move from ``others`` to ``version``, or "" if it can."""
     for other in versions_among(others):
-        (major, minor), later = sorted([release_of(version), release_of(other)])
-        if later not in ((major, minor), (major, minor + 1), (major + 1, 0)):
-            return f"version {version} cannot run alongside {other}; upgrade or downgrade one minor version at a time"
+        text = f"version {version} cannot run alongside {other}"
+        if skips_releases(other, version):
+            return f"{text}; upgrade one minor version at a time, or change the version while spec.hibernated is true"
+        if skips_releases(version, other):
+            return f"{text}; downgrade one minor version at a time"
     return ""
+
+
+def skips_releases(old: str, new: str) -> bool:
+    """Return whether ``new`` is later than the release that follows ``old``, so that they cannot run together."""
+    major, minor = release_of(old)
+    return release_of(new) > (major, minor + 1) and release_of(new) != (major + 1, 0)
+
+
+def problem_of_version(spec: Spec) -> str:
+    """Return the reason that the operator cannot start members of the spec's version, or "" if it can."""
+    if spec.hibernated or release_of(spec.version) >= _OLDEST_RELEASE:
+        return ""
+    return (
+        f"version {spec.version} is too old; use 0.5.0 or later. To upgrade a cluster of that version, set "
+        "spec.hibernated to true, and change the version once its pods have stopped"
+    )
 
 
 def release_of(version: str) -> tuple[int, int]:

@@ -214,13 +214,7 @@ class MemberReport(Struct, frozen=True, kw_only=True):
     #: for its newest CAs.
     leaf_expires: float = 0
     authority_expires: float = 0
-    #: Whether the member has scrubbed its entire store and found no damage. During a repair, the scrubbed store may be
-    #: empty.
-    is_scrubbed: bool = False
-    #: The fraction of the store that the current scrub has read, or None if the metrics do not report it.
-    scrub_progress: float | None = None
-    #: Whether the member's metrics show a repair in progress. A 0.3.0 leader does not report repairs in its health
-    #: verdict.
+    #: Whether the member's metrics show a repair in progress.
     is_repairing: bool = False
     #: Whether the member requires authentication and the operator failed to log in.
     is_denied: bool = False

@@ -50,12 +50,12 @@ spec:
                   message: "a restore cannot be changed: write a new restore.id"
               properties:
                 version:
-                  description: The version of zetcd, 0.3.0 or later. It can be changed by at most one minor version at a time, which triggers a rolling restart.
+                  description: The version of zetcd, 0.5.0 or later. A change by one minor version triggers a rolling restart. To skip versions, hibernate the cluster first.
                   type: string
                   maxLength: 64
                   x-kubernetes-validations:
                     - rule: self.matches('^[0-9]{1,4}[.][0-9]{1,4}[.][0-9]{1,4}([-.][-.0-9A-Za-z]+)?$')
-                      message: write a version such as 0.3.0
+                      message: write a version such as 0.13.0
                 image:
                   description: The container image for spec.version. Defaults to the operator's repository, with the version as the tag.
                   type: string

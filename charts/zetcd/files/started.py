@@ -9,7 +9,6 @@ the probe fails, `kubectl describe pod` shows the reason.
 import http.client
 import json
 import os
-import re
 import sys
 import time
 from contextlib import suppress
@@ -17,7 +16,6 @@ from itertools import takewhile
 
 #: The probe's periodSeconds.
 PERIOD_SECONDS = 2
-SCRUB_METRIC = re.compile(r'^zetcd_scrub_(\w+)\{[^}]*part="store"[^}]*\} (\S+)$', re.MULTILINE)
 
 
 def page(address, path, *, must_succeed=False):
@@ -47,29 +45,6 @@ def require_service(address):
             return
         time.sleep(0.1)
     page(address, "/readyz", must_succeed=True)
-
-
-def scrubs(member):
-    """Return whether a member is known to be running a release that scrubs its store."""
-    return [int(each) for each in re.findall(r"\d+", member["version"])[:2]] >= [0, 4]
-
-
-def require_scrub(address, verdict):
-    """Fail the probe if any members are still running 0.3.0 and this member has not scrubbed its store yet.
-
-    Members running 0.3.0 can all have the same corruption without detecting it. If they were all upgraded, they would
-    all detect it and stop.
-    """
-    running = [each for each in verdict["members"] if each["state"] not in ("missing", "unstarted")]
-    earlier = [each["id"] for each in running if not scrubs(each)]
-    if not earlier or verdict["seen_by"] in earlier:
-        return
-    scrub = dict(SCRUB_METRIC.findall(page(address, "/metrics")))
-    if not float(scrub.get("last_round_time_seconds", 0)):
-        share = float(scrub.get("progress_ratio", 0))
-        sys.exit(
-            f"The upgrade will continue once this member has scrubbed its store: {share:.0%} done."
-        )
 
 
 def require_spare(verdict):
@@ -125,7 +100,6 @@ def enable_authentication(client, password):
 if __name__ == "__main__":
     require_service(sys.argv[1])
     cluster = json.loads(page(sys.argv[1], "/health/cluster"))
-    require_scrub(sys.argv[1], cluster)
     require_spare(cluster)
     if "ZETCD_ROOT_PASSWORD" in os.environ:
         require_authentication(os.environ["ZETCD_ROOT_PASSWORD"])

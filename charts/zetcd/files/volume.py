@@ -160,8 +160,7 @@ class Volume:
 
         def no_point():
             status, text = ask(self.members[first], "/point")
-            # The response is empty if the image is too old to report a restore point.
-            if status == 200 and (not text or POINT.fullmatch(text)):
+            if status == 200 and POINT.fullmatch(text):
                 points.append(text)
             return (
                 not points

@@ -18,11 +18,11 @@
   {{- end }}
 {{- end }}
 {{- range $field, $url := dict "backup.to" $v.backup.to "restore.archive" $v.restore.archive }}
-  {{- if and $url (not (regexMatch "^(s3|gs|az)://" $url)) (not (and $v.backup.claim (regexMatch "^/backups?(/|$)" (clean $url)))) }}
+  {{- if and $url (not (regexMatch "^(s3|gs|az)://" $url)) (not (and $v.backup.claim (regexMatch "^/backup(/|$)" (clean $url)))) }}
     {{- fail (printf "%s is %q: expected an s3://, gs:// or az:// URL, or a directory such as prod together with backup.claim" $field $url) }}
   {{- end }}
 {{- end }}
-{{- if and $v.backup.to $v.backup.recipients $v.backup.proveEvery (not $v.backup.identitySecret) }}
+{{- if and $v.backup.to $v.backup.recipients $v.backup.proveEvery (not $v.backup.identity.name) }}
   {{- fail "test restores of an encrypted archive require a secret key; set backup.identity.name, or set backup.proveEvery to \"\"" }}
 {{- end }}
 {{- $points := compact (list $v.restore.revision $v.restore.time $v.restore.mark) }}

@@ -14,11 +14,11 @@
   "initial-cluster" (include "zetcd.initialCluster" $)
   "initial-cluster-token" (include "zetcd.name" $)
   "quota-backend-bytes" (include "zetcd.quotaMebibytes" $ | mul 1048576)
-  "encryption-key-file" (empty $.Values.encryption.keysSecret | ternary "" "/etc/zetcd/encryption/keys")
+  "encryption-key-file" (empty $.Values.encryption.keys.name | ternary "" "/etc/zetcd/encryption/keys")
   "peer-transport-security" dict
   "client-transport-security" dict
 }}
-{{- if $.Values.native.keysSecret }}
+{{- if $.Values.native.keys.name }}
   {{- $own = merge $own (dict
     "listen-native-client-urls" "tcp://0.0.0.0:2382"
     "advertise-native-client-urls" (printf "tcp://%s.%s:2382" $pod (include "zetcd.domain" $))
@@ -40,17 +40,12 @@
     "trusted-ca-file" ($.Values.tls.clientAuth | ternary "/etc/zetcd/server/ca.crt" "")
     "client-cert-auth" $.Values.tls.clientAuth) }}
 {{- end }}
-{{- $gateway := dict "native-processes" (empty $.Values.native.keysSecret | ternary 0 1) }}
+{{- $gateway := dict "native-processes" (empty $.Values.native.keys.name | ternary 0 1) }}
 {{- if not $.Values.resources }}
   {{- /* A response that is built whole takes up to three times its size: an eighth of the limit, at most the default. */}}
   {{- $_ := set $gateway "write-response-bytes-max" (include "zetcd.memoryMebibytes" $ | mul 131072 | min 1073741824) }}
 {{- end }}
-{{- $defaults := dict "gateway" $gateway }}
-{{- /* Releases before 0.4.0 refuse this setting. A tag that is no version may be one of them. */}}
-{{- $release := $.Values.image.tag | default $.Chart.AppVersion | regexFind "^v?(0|[1-9][0-9]{0,2})\\.(0|[1-9][0-9]{0,2})\\b" }}
-{{- if and $release (semverCompare ">=0.4" $release) }}
-  {{- $_ := set $defaults "auto-disarm-nospace" true }}
-{{- end }}
+{{- $defaults := dict "gateway" $gateway "auto-disarm-nospace" true }}
 {{- $settings := mergeOverwrite $defaults (deepCopy $.Values.config) $own }}
 {{- /* Not toToml, which writes the whole numbers of values as floats. */}}
 {{- range $key, $value := $settings }}

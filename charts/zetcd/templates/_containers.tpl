@@ -31,10 +31,10 @@ env:
 - {name: ETCDCTL_USER, value: "root:$(ZETCD_ROOT_PASSWORD)"}
 {{- end }}
 {{- end }}
-{{- if .Values.encryption.keysSecret }}
+{{- if .Values.encryption.keys.name }}
 - {name: ZETCD_ENCRYPTION_KEY_FILE, value: /etc/zetcd/encryption/keys}
 {{- end }}
-{{- if .Values.backup.identitySecret }}
+{{- if .Values.backup.identity.name }}
 - {name: ZETCD_IDENTITY_FILE, value: /etc/zetcd/identity/identity}
 {{- end }}
 {{- if .Values.backup.metadataCredentials }}
@@ -55,7 +55,7 @@ volumeMounts:
 - {name: {{ . }}, mountPath: /etc/zetcd/{{ . }}, readOnly: true}
 {{- end }}
 {{- end }}
-{{- if .Values.encryption.keysSecret }}
+{{- if .Values.encryption.keys.name }}
 - {name: encryption, mountPath: /etc/zetcd/encryption, readOnly: true}
 {{- end }}
 {{- end }}
@@ -65,12 +65,11 @@ volumeMounts:
 {{ include "zetcd.container" . }}
 {{- if .Values.backup.claim }}
 - {name: backups, mountPath: /backup}
-- {name: backups, mountPath: /backups}
 {{- end }}
-{{- if .Values.backup.identitySecret }}
+{{- if .Values.backup.identity.name }}
 - {name: identity, mountPath: /etc/zetcd/identity, readOnly: true}
 {{- end }}
-{{- with .Values.backup.credentialsSecret }}
+{{- with .Values.backup.credentials.name }}
 envFrom: [{secretRef: {name: {{ quote . }}}}]
 {{- end }}
 {{- end }}
@@ -125,18 +124,18 @@ args:
 {{- if not (include "zetcd.hasOwnMemory" .) }}
 - {name: zetcd-memory, mountPath: /dev/shm}
 {{- end }}
-{{- if .Values.native.keysSecret }}
+{{- if .Values.native.keys.name }}
 - {name: native, mountPath: /etc/zetcd/native, readOnly: true}
 {{- end }}
 ports:
 - {name: client, containerPort: 2379}
 - {name: peer, containerPort: 2380}
 - {name: metrics, containerPort: 2381}
-{{- if .Values.native.keysSecret }}
+{{- if .Values.native.keys.name }}
 - {name: native, containerPort: 2382}
 {{- end }}
 resources: {{ include "zetcd.resources" . }}
-# A start reads the whole log, and in an upgrade from 0.3.0 it scrubs the store, which can take hours.
+# A start reads the whole log and may copy the store, which can take hours.
 startupProbe:
   exec: {command: [python3, -I, /etc/zetcd/config/started.py, "127.0.0.1:2381"]}
   periodSeconds: 2
@@ -151,8 +150,8 @@ readinessProbe: {httpGet: {path: /readyz, port: metrics}, periodSeconds: 5, time
 {{- define "zetcd.backupContainer" -}}
 {{- $backup := .Values.backup }}
 {{- $options := list (print "--to=" $backup.to) (printf "--every=%d" (int $backup.every)) }}
-{{- if $backup.keep }}
-  {{- $options = concat $options (list (print "--keep=" $backup.keep) (printf "--keep-daily=%d" (int $backup.keepDaily))) }}
+{{- if $backup.window }}
+  {{- $options = concat $options (list (print "--keep=" $backup.window) (printf "--keep-daily=%d" (int $backup.keepDaily))) }}
 {{- end }}
 {{- with $backup.proveEvery }}{{ $options = append $options (print "--prove-every=" .) }}{{ end }}
 {{- range $backup.recipients }}{{ $options = append $options (print "--recipient=" .) }}{{ end -}}

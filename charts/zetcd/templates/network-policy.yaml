@@ -13,7 +13,7 @@ spec:
   - {ports: [{port: 2379}, {port: 2380}, {port: 2381}], from: [{podSelector: {{ $members }}}]}
   {{- /* A rule with an empty `from` would admit everyone. */}}
   {{- with .Values.networkPolicy.allowFrom }}
-  - {ports: [{port: 2379}{{ if $.Values.native.keysSecret }}, {port: 2382}{{ end }}], from: {{ toJson . }}}
+  - {ports: [{port: 2379}{{ if $.Values.native.keys.name }}, {port: 2382}{{ end }}], from: {{ toJson . }}}
   {{- end }}
   {{- with .Values.networkPolicy.monitoringFrom }}
   - {ports: [{port: 2381}], from: {{ toJson . }}}

@@ -14,7 +14,7 @@ spec:
   selector: {{- include "zetcd.selector" . | nindent 4 }}
   ports:
   - {name: client, port: 2379, targetPort: client}
-  {{- if .Values.native.keysSecret }}
+  {{- if .Values.native.keys.name }}
   - {name: native, port: 2382, targetPort: native}
   {{- end }}
 ---

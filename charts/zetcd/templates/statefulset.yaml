@@ -68,7 +68,7 @@ spec:
           {{- range $members }}
           - {path: {{ . }}.toml, fieldRef: {fieldPath: "metadata.annotations['zetcd.dev/{{ . }}.toml']"}}
           {{- end }}
-      {{- $secrets := dict "encryption" $v.encryption.keysSecret "identity" $v.backup.identitySecret "native" $v.native.keysSecret }}
+      {{- $secrets := dict "encryption" $v.encryption.keys.name "identity" $v.backup.identity.name "native" $v.native.keys.name }}
       {{- if ne $v.tls.mode "Disabled" }}
       {{- range list "peer" "server" "client" }}
       {{- $_ := set $secrets . (include "zetcd.secret" (list $ .)) }}

@@ -5,7 +5,7 @@ from functools import partial
 
 import pytest
 
-from tests.compatibility.record import PREVIOUS_RELEASE, releases_since
+from tests.compatibility.record import PREVIOUS_RELEASE
 from tests.kubernetes.operator.managed import WAITS, install_definitions
 from tests.kubernetes.operator.steps import BACKUP, archive_claim, restored
 from tests.kubernetes.release import LIMITED, Release
@@ -96,23 +96,19 @@ def test_operator_and_members_go_up_back_and_up_again(main, namespace, image, pr
     assert client.missing(main.endpoints) == []
 
 
-def test_members_of_0_3_0_go_up_within_their_quota(
+def test_members_of_the_previous_release_go_up_within_their_quota(
     main, namespace, image, released, writer, new_operator
 ):
-    limit_memory(namespace, "0.3.0")
+    limit_memory(namespace)
     namespace.apply(archive_claim())
     new_operator(namespace).start()
-    images = {each: released(each).image for each in releases_since("0.3.0")}
-    images[__version__] = image
-    main.create(
-        version="0.3.0", image=images.pop("0.3.0"), backup=BACKUP, pod={"resources": LIMITED}
-    )
+    earlier = released(PREVIOUS_RELEASE).image
+    main.create(version=PREVIOUS_RELEASE, image=earlier, backup=BACKUP, pod={"resources": LIMITED})
     main.await_ready()
     client = writer([*main.endpoints, main.service], main.tls())
     client.await_writes()
-    for version, members in images.items():
-        main.survive(client, f"to {version}", partial(main.edit, version=version, image=members))
-        assert versions_of(main) == {version}
+    main.survive(client, "upgrade", partial(main.edit, version=__version__, image=image))
+    assert versions_of(main) == {__version__}
     # The chart and the operator use the same pod names.
     pods = Release(namespace, image)
     assert [pods.metric(each, "zetcd_store_in_memory") for each in main.pods()] == [1, 1, 1]

@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 from tests.simulation.operator.model import BAD_CONFIG, Model
-from tests.simulation.operator.store import SCRUBBING, has_quorum, voting
+from tests.simulation.operator.store import has_quorum, voting
 from zetcd.operator import actions as a
 from zetcd.operator.world import ObservedState, Record
 
@@ -16,7 +16,7 @@ PAUSED = "6 paused and refused specs change nothing"
 TRUST = "7 members trust each other"
 SAME_DATA = "8 no older or other data is served without a new order"
 STATUS = "9 the status says what is"
-UPDATES = "10 an update outruns no scrub, and a version costs no intact volume"
+UPDATES = "10 a version costs no intact volume"
 
 _WHILE_PAUSED = (a.NewAuthority, a.WriteBundle, a.RefreshPod, a.DropAnnotation)
 
@@ -93,17 +93,6 @@ def _check_update(model: Model, action: a.Action, seen: ObservedState) -> None:
     if "retired" in action.fields and disk.member_id in history.members and not record.survivor:
         is_bad = disk.failure or action.claim.is_lost or seen.alarms
         check(is_bad or not record.founded, UPDATES, action)
-    running = [each for each in model.connected() if each.disk.history is history]
-    is_old = any(each.disk is disk and each.version < SCRUBBING for each in running)
-    was_ready = any(each.claim == action.claim.name and each.is_ready for each in seen.pods)
-    if (
-        "template" in action.fields
-        and is_old
-        and was_ready
-        and record.accepted.version >= SCRUBBING
-    ):
-        ends = [each.scrubbed_at for each in running if each.version >= SCRUBBING]
-        check(min(ends, default=0) <= model.now, UPDATES, action)
 
 
 def check_action(model: Model, action: a.Action, seen: ObservedState, before: Before) -> None:

@@ -59,7 +59,6 @@ class Model:
         self.is_growth_stuck = False
         self.can_grow, self.free_bytes, self.key_digests = True, 0, {}
         self.archive = Archive(proved=START, window_start=START)
-        self.scrub_seconds = 20
         self.serial = count(1)
 
     # --- the operator's view ----------------------------------------------------------------------
@@ -125,9 +124,6 @@ class Model:
             file_bytes=disk.history.store_bytes + self.free_bytes,
             used_bytes=disk.history.store_bytes,
             archive=self.archive,
-            is_scrubbed=self.now >= process.scrubbed_at,
-            scrub_progress=0.5 if process.version >= store.SCRUBBING else None,
-            is_repairing=disk.wants_snapshot,
             is_denied=self._denies(process),
             leaf_expires=bundle.expires if bundle else 0,
             authority_expires=max(bundle.trusted) if bundle else 0,
@@ -144,14 +140,12 @@ class Model:
         mounted = {each.claim for each in self.pods.values() if each.node}
         self.claims = {n: e for n, e in self.claims.items() if not e.is_lost or n in mounted}
         self.elect()
-        for each in (connected := self.connected()):
-            store.scrub(each, connected, self.now)
         for pod in list(self.pods.values()):
             disk = self.processes[pod.uid].disk if pod.uid in self.processes else Disk()
             is_ready = self.is_up(pod.node) and bool(disk.history and disk.history.leader)
             is_ready = is_ready and disk.member_id in disk.history.voters and not disk.is_recovering
             disk.repair_seconds = max(disk.repair_seconds - seconds, 0)
-            is_ready = is_ready and not (disk.repair_seconds or disk.wants_snapshot)
+            is_ready = is_ready and not disk.repair_seconds
             if is_ready and self.spec.backup and pod.uid not in self.copied_pods:
                 self.archived[disk.history] = self.now
             if is_ready != pod.is_ready:
@@ -262,11 +256,8 @@ class Model:
             ended = {"exit_code": failure[0], "error": failure[1], "restarts": pod.restarts + 1}
             self.change(pod.name, is_running=False, **ended)
             return
-        scrubbed_at = (
-            self.now + self.scrub_seconds if pod.version >= store.SCRUBBING else float("inf")
-        )
         process = self.processes.setdefault(
-            pod.uid, Process(pod.name, disk, order.template.quota_bytes, pod.version, scrubbed_at)
+            pod.uid, Process(pod.name, disk, order.template.quota_bytes, pod.version)
         )
         process.bundle = self.secrets.get("main-members", process.bundle)
         self.change(pod.name, is_running=True, address="10.0.0.1")

@@ -153,12 +153,8 @@ class Run:
         elif "downgrade enable" in text and self.random.random() < 0.5:
             with suppress(Refused):
                 faults.prepare_roll_back(self)
-        elif needed := re.search(r"Set spec.version (?:back )?to (\d+\.\d+\.\d+)", text):
+        elif needed := re.search(r"Set spec.version to (\d+\.\d+\.\d+)", text):
             self.edit(version=needed[1])
-        elif "upgrade one more member" in text:
-            claim, digest, pod = re.search(r"pvc (\S+) \S+=(\S+).* delete pod (\S+)", text).groups()
-            self.model.claims[claim] = replace(self.model.claims[claim], template=digest)
-            faults.delete_pod(self, pod)
         elif damaged := re.search(r"To rebuild the member .* delete pvc (\S+)-volume-", text):
             with suppress(Refused):
                 faults.delete_claim(self, damaged[1])
@@ -213,7 +209,6 @@ def live(run: Run, rounds: int = 8) -> int:
     run.edit(replicas=run.random.choice([1, 3, 3, 3, 5]))
     run.edit(backup=run.random.choice([SPEC.backup] * 4 + [None]))
     run.edit(storage=Storage("8Gi", when_deleted=run.random.choice(["Retain"] * 3 + ["Delete"])))
-    run.model.scrub_seconds = run.random.choice([20, 20, 900])
     share_of_tools = run.random.choice([0, 0.3, 0.7])
     for _ in range(rounds):
         for _ in range(run.random.choice([1, 2, 5, 15, 15, 40])):

@@ -19,8 +19,8 @@ from zetcd.messages.health import (
     NodeCondition,
 )
 
-#: The first release that scrubs its store, sends snapshots to damaged members, and writes formats that 0.3.0 rejects.
-SCRUBBING = "0.4.0"
+#: The release that last changed the formats. The step to it from 0.3.0 is the model of any such change.
+NEW_FORMATS = "0.4.0"
 
 
 class Refused(Exception):
@@ -74,10 +74,6 @@ class Disk:
     failure: tuple[int, str] | None = None
     #: The oldest release that can read this disk. Earlier releases report it as damaged.
     needs_version: str = ""
-    #: Whether the store and the checkpoints have damage that only a scrub can detect.
-    has_bad_index: bool = False
-    #: Whether a scrub has detected the index damage. If so, the member still votes but does not serve clients.
-    wants_snapshot: bool = False
 
 
 @dataclass(eq=False)
@@ -88,8 +84,6 @@ class Process:
     disk: Disk
     quota: int
     version: str
-    #: The time at which the first scrub finishes.
-    scrubbed_at: float
     #: The certificates that the member has loaded, and when it loaded them.
     bundle: object = None
 
@@ -124,22 +118,12 @@ def advance(history: History, connected: list[Process]) -> None:
 
 
 def _agree_on_formats(history: History, processes: list[Process]) -> None:
-    if any(history.versions.get(each, "") < SCRUBBING for each in history.members):
+    if any(history.versions.get(each, "") < NEW_FORMATS for each in history.members):
         history.is_downgrade_ready = False
     elif not history.is_downgrade_ready:
-        history.needs_version = SCRUBBING
+        history.needs_version = NEW_FORMATS
     for each in processes:
         each.disk.needs_version = history.needs_version
-
-
-def scrub(process: Process, connected: list[Process], now: float) -> None:
-    """Let a member detect its damaged index, and repair it if the leader can send an intact snapshot."""
-    disk = process.disk
-    disk.wants_snapshot |= disk.has_bad_index and now >= process.scrubbed_at
-    for each in connected if disk.wants_snapshot else ():
-        is_leader = each.disk.history is disk.history and each.disk.member_id == disk.history.leader
-        if is_leader and each.version >= SCRUBBING and not each.disk.has_bad_index:
-            disk.has_bad_index = disk.wants_snapshot = False
 
 
 def verdict_of(process: Process, connected: list[Process], now: float):
@@ -153,7 +137,6 @@ def verdict_of(process: Process, connected: list[Process], now: float):
             is_learner=each.is_learner,
             is_active=each.id in peers,
             is_recovering=each.id in peers and peers[each.id].disk.is_recovering,
-            is_fit=not (each.id in peers and peers[each.id].disk.wants_snapshot),
         )
         for each in history.members.values()
         if each.id != history.leader

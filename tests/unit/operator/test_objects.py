@@ -124,11 +124,10 @@ def test_a_wrong_config_is_refused_with_what_to_write(config, advice):
 
 
 @pytest.mark.parametrize(
-    ("version", "config", "expected"),
-    [("0.3.0", "", None), ("0.4.0", "", True), ("0.4.0", "auto-disarm-nospace = false", False)],
+    ("config", "expected"), [("", True), ("auto-disarm-nospace = false", False)]
 )
-def test_only_releases_that_know_the_setting_disarm_nospace(version, config, expected):
-    template = replace(TEMPLATE, version=version, config=config)
+def test_nospace_is_disarmed_unless_the_config_says_otherwise(config, expected):
+    template = replace(TEMPLATE, config=config)
     table = tomllib.loads(config_of(NAMES, "main-0", "z1", template, ()))
     assert table.get("auto-disarm-nospace") is expected
 

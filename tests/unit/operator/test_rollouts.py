@@ -1,4 +1,4 @@
-"""Tests that rolling updates take into account the scrubs, repairs, formats and logins that members report."""
+"""Tests that rolling updates take into account the repairs, formats and logins that members report."""
 
 import pytest
 from msgspec.structs import replace
@@ -9,63 +9,46 @@ from tests.unit.operator.runs import DAY, actions_until, actions_within, ready
 from zetcd.health.verdict import Finding, Severity
 from zetcd.operator import actions as a
 from zetcd.operator.decide import decide
-from zetcd.operator.spec import Auth, SecretKey, Tls
+from zetcd.operator.spec import Auth, SecretKey, Tls, problem_of_version
 
 AUTH = Auth(SecretKey("root"))
 LOSSES = (a.CreateClaim, a.RemoveMember)
 
 
-def upgrading(*damaged, **spec):
-    run = ready(**spec)
-    run.model.scrub_seconds = 3600
-    for name in damaged:
-        run.model.disk_of(run.model.pods[name]).has_bad_index = True
-    run.edit(version="0.4.0")
-    return run
-
-
-def serving(run):
-    return sum(each.is_ready for each in run.model.pods.values())
-
-
-def test_an_upgrade_from_030_waits_for_one_scrub():
-    run = upgrading()
-    assert len(actions_within(run, 3000, a.EvictPod)) == 1
-    assert (run.status["state"], "50%" in run.status["next"]) == ("Updating", True)
-    world = run.model.observe()
-    blind = {name: replace(each, scrub_progress=None) for name, each in world.answers.items()}
-    status = decide(replace(world, answers=blind)).status
-    assert (status["state"], "2381" in status["next"]) == ("Stuck", True)
-    assert len(actions_within(run, 3000, a.EvictPod)) == 2
-
-
 def test_releases_with_the_same_formats_follow_each_other_at_once():
-    run = upgrading(version="0.4.0")
+    run = ready(version="0.4.0")
     for version in ("0.5.0", "0.4.0"):
         run.edit(version=version)
         assert len(actions_within(run, 900, a.EvictPod)) == 3
 
 
-def test_damage_that_all_members_share_stops_the_upgrade():
-    run = upgrading("main-0", "main-1", "main-2")
-    assert len(actions_within(run, DAY, (a.EvictPod, a.DeletePod, *LOSSES))) == 1
-    assert (run.status["state"], serving(run)) == ("Stuck", 2)
-    run.follow_advice()
-    assert actions_within(run, DAY, (a.EvictPod, a.DeletePod, a.MoveLeader, *LOSSES)) == []
-    assert (run.status["state"], serving(run)) == ("Stuck", 1)
-    assert "zetcd manual earlier-releases" in run.status["next"]
-
-
-@pytest.mark.parametrize(("damaged", "replicas"), [("main-1", 3), ("main-2", 5)])
-def test_an_upgrade_and_a_repair_do_not_wait_for_each_other(damaged, replicas):
-    run = upgrading(damaged, replicas=replicas)
-    run.model.scrub_seconds = 20
-    run.performed.clear()
-    run.settle(follows_advice=True)
-    assert [type(e) for e in run.performed if isinstance(e, (a.MoveLeader, *LOSSES))] == [
-        a.MoveLeader
-    ]
+@pytest.mark.parametrize("typed_first", ["0.13.0", "0.31.0"])
+def test_releases_are_skipped_only_through_a_full_stop(typed_first):
+    run = ready()
+    run.edit(version="0.13.0")
+    assert actions_within(run, 900, (a.EvictPod, a.DeletePod)) == []
+    assert "spec.hibernated" in run.status["next"]
+    run.edit(version=typed_first, hibernated=True)
+    assert actions_within(run, 900, a.DeletePod) == []
+    run.edit(version="0.3.0")
+    run.settle("Hibernated")
+    for version in (typed_first, "0.13.0"):
+        run.edit(version=version)
+        assert actions_within(run, 60, a.CreatePod) == []
+    run.edit(hibernated=False)
+    started = actions_within(run, 900, (a.CreatePod, *LOSSES))
+    assert [each.template.version for each in started] == ["0.13.0"] * 3
     check_reached(run)
+    run.edit(hibernated=True)
+    run.settle("Hibernated")
+    run.edit(version="0.9.0", hibernated=False)
+    assert actions_within(run, 900, a.CreatePod) == []
+
+
+def test_a_version_that_is_too_old_can_only_be_hibernated():
+    assert "spec.hibernated" in problem_of_version(replace(SPEC, version="0.4.0"))
+    assert not problem_of_version(replace(SPEC, version="0.4.0", hibernated=True))
+    assert not problem_of_version(replace(SPEC, version="0.12.0"))
 
 
 def set_back_late(replicas):

@@ -94,7 +94,6 @@ def test_a_paused_cluster_only_renews_certificates(run):
     ("change", "why"),
     [
         ({"config": BAD_CONFIG}, "ConfigInvalid"),
-        ({"version": "0.2.0"}, "VersionNotSupported"),
         ({"version": "0.5.0"}, "VersionNotSupported"),
     ],
 )

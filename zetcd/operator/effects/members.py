@@ -166,11 +166,9 @@ async def with_metrics(
 
 
 def read_metrics(response: MemberReport, text: str) -> MemberReport:
-    """Update ``response`` with the archive, scrub, repair and certificate expiry metrics parsed from ``text``."""
+    """Update ``response`` with the archive, repair and certificate expiry metrics parsed from ``text``."""
     samples = [(name, labels, float(value)) for name, labels, value in _SAMPLE.findall(text)]
     values = {name: value for name, _, value in samples}
-
-    of_store = {name: value for name, labels, value in samples if 'part="store"' in labels}
 
     def expiry(file: str) -> float:
         found = (
@@ -188,8 +186,6 @@ def read_metrics(response: MemberReport, text: str) -> MemberReport:
     return replace(
         response,
         archive=archive if "zetcd_archive_lag_seconds" in values else None,
-        is_scrubbed=bool(of_store.get("zetcd_scrub_last_round_time_seconds")),
-        scrub_progress=of_store.get("zetcd_scrub_progress_ratio"),
         is_repairing=any(value for name, _, value in samples if name == "zetcd_repairing"),
         leaf_expires=expiry("cert-file"),
         authority_expires=expiry("trusted-ca-file"),

@@ -22,7 +22,7 @@ from zetcd.operator.effects.members import QUERY_SECONDS, Members, problem_of_pa
 from zetcd.operator.manifests import Owner
 from zetcd.operator.member_config import problems_of
 from zetcd.operator.names import CLUSTER_LABEL, MANAGED_BY, NATIVE_FILES, TLS_FILES, Names
-from zetcd.operator.spec import Json, SecretName, Spec, digest_of, template_of
+from zetcd.operator.spec import Json, SecretName, Spec, digest_of, problem_of_version, template_of
 from zetcd.operator.world import (
     Bundle,
     Claim,
@@ -162,6 +162,8 @@ class Observer:
         self, spec: Spec, owner: Owner, secrets: dict[str, Json]
     ) -> SpecRefusal | None:
         """Check the spec for problems that would otherwise not be discovered until a member had been stopped."""
+        if problem := problem_of_version(spec):
+            return SpecRefusal("VersionNotSupported", problem)
         template = template_of(spec)
         if problems := problems_of(owner.names, template):
             return SpecRefusal("ConfigInvalid", problems)

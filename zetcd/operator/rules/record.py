@@ -2,8 +2,6 @@
 
 from __future__ import annotations
 
-from typing import Final
-
 from msgspec.structs import replace
 
 from zetcd.operator.actions import State, Step, notice, step
@@ -16,11 +14,15 @@ from zetcd.operator.rules.volumes import (
     used_ids,
     with_recorded_version,
 )
-from zetcd.operator.spec import Restore, digest_of, release_of, version_conflict
+from zetcd.operator.spec import (
+    Restore,
+    digest_of,
+    release_of,
+    skips_releases,
+    version_conflict,
+    versions_among,
+)
 from zetcd.operator.world import ObservedState, Record, SpecRefusal
-
-#: The oldest supported release. Earlier releases do not report a health verdict.
-_OLDEST_RELEASE: Final = (0, 3)
 
 
 def refusal_of(observed: ObservedState) -> SpecRefusal | None:
@@ -28,10 +30,8 @@ def refusal_of(observed: ObservedState) -> SpecRefusal | None:
     version, record = observed.spec.version, stored_record(observed)
     if record is not None and observed.spec == record.accepted:
         return None
-    if release_of(version) < _OLDEST_RELEASE:
-        return SpecRefusal(
-            "VersionNotSupported", f"version {version} is too old; use 0.3.0 or later"
-        )
+    if record is not None and _has_stopped_for(observed, record):
+        return observed.refusal
     # Ignore pods that cannot start, because they have not changed any data. This allows a mistyped version to be
     # corrected.
     others = {each.version for each in observed.pods if each.is_running and not each.restore}
@@ -42,6 +42,18 @@ def refusal_of(observed: ObservedState) -> SpecRefusal | None:
         others.add(record.applied.version)
     text = version_conflict(version, others)
     return SpecRefusal("VersionNotSupported", text) if text else observed.refusal
+
+
+def _has_stopped_for(observed: ObservedState, record: Record) -> bool:
+    """Return whether the spec's version skips releases, and all members were stopped when it was set."""
+    version, accepted = observed.spec.version, record.accepted
+    if not skips_releases(record.applied.version, version):
+        return False
+    if version == accepted.version:
+        return True
+    served = (each.version for each in observed.claims if each.incarnation == record.incarnation)
+    is_latest = all(release_of(each) <= release_of(version) for each in versions_among(served))
+    return accepted.hibernated and not observed.pods and is_latest
 
 
 def with_accepted_spec(observed: ObservedState, refusal: SpecRefusal | None) -> Record | None:

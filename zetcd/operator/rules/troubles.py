@@ -41,8 +41,8 @@ def survivors(cluster: Cluster) -> list[Replica]:
 def usable_survivors(cluster: Cluster) -> list[Replica]:
     """Return the members that the cluster can be recovered from, best first (see `zetcd.health.survivor`).
 
-    A damaged member qualifies if it reports how much data it can recover. Members older than 0.5.0 do not report this,
-    so they are ranked by log length.
+    A damaged member qualifies if it reports how much data it can recover. Members that do not report this are
+    ranked by log length.
     """
     kept = {e.name: e for e in cluster.replicas if e.claim and not e.claim.is_lost}
     reported = {name: found for name, each in kept.items() if (found := _recoverable(each))}
@@ -191,8 +191,7 @@ def _from_survivor(cluster: Cluster, survivor: Replica) -> Json:
         known += f" ({found.lost_entries} later entries are damaged)" if found.lost_entries else ""
     loses = (
         f"open watches, the key history, and any writes that reached only the lost members; {name} is at "
-        f"{known}. Versions before 0.4.0 reuse the lost revision numbers, so on those versions, restart all "
-        "clients that watch or cache keys. This recovery cannot be undone"
+        f"{known}. This recovery cannot be undone"
     )
     command = restore_command(cluster, {"survivor": name})
     return {"way": f"recover from {name}", "loses": loses, "command": command}
@@ -203,7 +202,6 @@ def member_down(cluster: Cluster) -> Step | None:
     for each in cluster.replicas:
         needed = "" if each.is_reachable or each.is_node_down else version_needed(cluster, each)
         if needed and release_of(cluster.template.version) < release_of(needed):
-            # Do not show the member's error message, because in older releases it recommends removing the member.
             text = f"the update has stopped: the data on {each.name} requires version {needed}"
             return notice(
                 State.STUCK,

@@ -4,7 +4,7 @@ from __future__ import annotations
 
 from typing import Final
 
-from zetcd.common.version import LOG_VERSION, LOG_VERSION_CLUSTER, first_release_with
+from zetcd.common.version import LOG_VERSION, first_release_with
 from zetcd.errors import ExitCode
 from zetcd.health.verdict.downgrade import READY
 from zetcd.operator.cluster import Cluster, Replica
@@ -22,18 +22,6 @@ def formats_of(version: str) -> int:
     known = range(LOG_VERSION + 1)
     return max(
         (e for e in known if release_of(first_release_with(e)) <= release_of(version)), default=0
-    )
-
-
-def supports_repair(version: str) -> bool:
-    """Return whether a release can scrub its data and repair damaged members with snapshots from the leader."""
-    return formats_of(version) >= LOG_VERSION_CLUSTER
-
-
-def running_version(replica: Replica) -> str:
-    """Return the version that a member reports, falling back to its pod's version."""
-    return (replica.health and replica.health.version) or (
-        replica.pod.version if replica.pod else ""
     )
 
 
