@@ -9,7 +9,6 @@ import contextlib
 import subprocess
 import sys
 from collections.abc import Iterator
-from dataclasses import replace
 from pathlib import Path
 from typing import Final
 
@@ -18,7 +17,7 @@ from bench.peers.build import build_program
 from bench.systems.cluster import Cluster, ClusterFailed
 from bench.systems.member import Member, MemberPlan
 from bench.systems.zetcd import ZetcdCluster, zetcd_cluster
-from zetcd.config import Config, load_config
+from zetcd.config import load_config
 
 _PATIENCE_SECONDS: Final = 300.0
 
@@ -46,8 +45,7 @@ class Standby:
             directory.path / each.plan.name / "config.toml" for each in self.cluster.members
         ]
         for file, endpoint in zip(self._files, etcd.endpoints, strict=True):
-            # A cutover requires the origins that etcd allows, but a local cluster allows only its own.
-            text = replace(load_config(file), cors=Config().cors).to_toml()
+            text = file.read_text()
             file.write_text(f'{text}\n[standby]\npass-to = "{endpoint}"\n')
 
     def seed(self) -> None:

@@ -136,8 +136,7 @@ def test_another_origin_can_neither_frame_the_page_nor_read_its_files_and_calls(
     with proxy(node) as url, browser.new_context() as context:
         page = context.new_page()
         page.goto(url)
-        # As in etcd, the default cors setting allows this request.
-        assert page.evaluate(is_readable, [f"{member}/v3/maintenance/status", "POST"])
+        assert not page.evaluate(is_readable, [f"{member}/v3/maintenance/status", "POST"])
         assert not page.evaluate(is_readable, [f"{member}/v3/zetcd/children", "POST"])
         assert not page.evaluate(is_readable, [f"{member}/console/main.js", "GET"])
         page.evaluate(frame, f"{member}/console/")

@@ -550,8 +550,7 @@ def test_the_example_with_every_actor_shows_the_defaults() -> None:
 
 
 def test_the_examples_let_only_their_own_pages_call() -> None:
-    for config in (load_config(path) for path in EXAMPLES if path.stem != "tuned-node"):
-        assert config.cors == config.listen_client_urls
+    assert {load_config(path).cors for path in EXAMPLES} == {()}
 
 
 def test_the_three_examples_form_one_cluster() -> None:

@@ -147,8 +147,6 @@ def node_config(number: int, options: LocalOptions, directory: Path) -> Config:
         name=f"node{number}",
         data_dir=str(directory / f"node{number}" / "data"),
         listen_client_urls=(own,),
-        # Prevent other websites that are open in a local browser from reading or writing the store.
-        cors=(own, own.replace(_HOST, "localhost")),
         console=options.console,
         listen_peer_urls=(url(number, 1),),
         listen_native_client_urls=(url(number, 2),),

@@ -125,8 +125,9 @@ class Config:
     #: Access mode for the web console at ``/console/``. Set to ``"edit"`` to allow console users to modify keys. The
     #: console requires ``enable-grpc-gateway``.
     console: str = setting("read", choices=("off", "read", "edit"), shared=True)
-    #: Origins that may make cross-origin (CORS) requests. ``"*"`` allows any origin.
-    cors: tuple[str, ...] = setting(("*",))
+    #: Origins of the web pages that may call the API, besides this member's console. ``"*"``, which is etcd's default,
+    #: allows every page that a browser opens.
+    cors: tuple[str, ...] = setting(())
     #: Host names that are accepted in non-TLS HTTP requests. ``"*"`` allows any host.
     host_whitelist: tuple[str, ...] = setting(("*",))
     #: Enable the ``/debug/pprof`` endpoint, which returns instructions for profiling a process.

@@ -29,6 +29,11 @@ def _same_items(own: tuple[str, ...], theirs: tuple[str, ...]) -> bool:
     return set(own) == set(theirs)
 
 
+def _same_origins(own: tuple[str, ...], theirs: tuple[str, ...]) -> bool:
+    """Return whether the member has etcd's list of origins, if etcd has one. Without a list, etcd allows them all."""
+    return not theirs or "*" in theirs or _same_items(own, theirs)
+
+
 def _same_content(own: str, theirs: str) -> bool:
     if own == theirs or not (own and theirs):
         return own == theirs
@@ -63,7 +68,7 @@ _RULES: Final[_Rules] = {
     "grpc-keepalive-min-time": operator.le,
     "watch-progress-notify-interval": operator.le,
     "enable-grpc-gateway": operator.ge,
-    "cors": _same_items,
+    "cors": _same_origins,
     "host-whitelist": _same_items,
     "auth-token": _same_tokens,
 }

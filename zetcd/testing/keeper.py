@@ -196,7 +196,6 @@ def _configure(size: int, directory: Path, stack: contextlib.ExitStack) -> list[
             name=name,
             data_dir=str(directory / name / "data"),
             listen_client_urls=(http,),
-            cors=(http,),
             listen_peer_urls=(peer_url,),
             listen_native_client_urls=(f"tcp://{_reserve_address(stack)}",),
             initial_cluster=",".join(map("=".join, peers.items())),

@@ -42,7 +42,7 @@ def test_files_of_a_new_cluster_follow_the_documented_ports(tmp_path: Path) -> N
     config = load_config(tmp_path / "node2" / "config.toml")
     assert config.data_dir == str(tmp_path / "node2" / "data")
     assert config.listen_client_urls == ("http://127.0.0.1:5020",)
-    assert config.cors == ("http://127.0.0.1:5020", "http://localhost:5020")
+    assert config.cors == ()
     assert config.listen_peer_urls == ("tcp://127.0.0.1:5021",)
     assert config.listen_native_client_urls == ("tcp://127.0.0.1:5022",)
     assert [member.name for member in config.initial_members()].count("node1") == 1

@@ -98,3 +98,18 @@ def test_the_v2_api_is_refused(status, found):
         address = parse_web_address(f"http://127.0.0.1:{server.server_port}")
         assert [each.blocks for each in probes.v2_api(address, TlsOptions())] == found
         serving.join()
+
+
+@pytest.mark.parametrize(
+    ("own", "etcds", "blocks"),
+    [
+        ([], [], False),
+        ([], ["*"], False),
+        (["*"], [], False),
+        ([], ["a"], True),
+        (["*"], ["a"], True),
+    ],
+)
+def test_only_a_list_of_origins_in_etcd_blocks_a_cutover(own, etcds, blocks):
+    found = comparison.setting_differences(config({"cors": own}), config({"cors": etcds}))
+    assert codes(found) == ({"cors": True} if blocks else {})

@@ -297,7 +297,9 @@ def _security(table: _Table) -> None:
     )
     table.supported("tls-min-version", _STRING, "TLS1.2")
     table.supported("tls-max-version", _STRING)
-    table.supported("cors", _STRINGS, "*")
+    table.supported(
+        "cors", _STRINGS, note="allows no other origin by default, whereas etcd allows all"
+    )
     table.supported("host-whitelist", _STRINGS, "*")
     table.section = "Auth"
     table.supported(

@@ -157,6 +157,8 @@ def test_every_flag_of_etcd_is_in_the_table_with_its_default(name: str, default:
     flag = FLAGS[name]
     if name == "log-rotation-config-json":
         assert flag.default.startswith('{"maxsize": 100')
+    elif name == "cors":
+        assert default_of(flag) == ()
     else:
         assert default_of(flag) == (parse(flag, default) if default else _empty(flag))
     assert flag.treatment is Treatment.ACTED_ON or flag.note, "what is not acted on says why"

@@ -122,3 +122,11 @@ def refused_host(host: str) -> str:
         "Add the host to host-whitelist, or use TLS. Unlisted host names are rejected to prevent "
         "malicious web pages from reaching this member through DNS rebinding.\n"
     )
+
+
+def refused_origin(origin: str) -> str:
+    """Return the error message for a call from a web page that is not allowed."""
+    return (
+        f"requests from origin {origin} are not allowed on this member; if you trust its pages, add it to the cors "
+        'setting, as in cors = ["https://app.example"] or --cors=https://app.example'
+    )

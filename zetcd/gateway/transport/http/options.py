@@ -33,7 +33,7 @@ class HttpOptions:
     #: Host names allowed in non-TLS requests, or "*" to allow all (etcd: ``host-whitelist``).
     host_whitelist: tuple[str, ...] = ("*",)
     #: Origins that are allowed to read responses, or "*" to allow all (etcd: ``cors``).
-    cors: tuple[str, ...] = ("*",)
+    cors: tuple[str, ...] = ()
     #: Host names that are known to belong to this member. Pages served by the member itself are always allowed to make
     #: calls.
     own_hosts: tuple[str, ...] = ()

@@ -33,6 +33,7 @@ from zetcd.gateway.transport.http.access import (
     may_call,
     refused_console,
     refused_host,
+    refused_origin,
 )
 from zetcd.gateway.transport.http.connection import HttpConnection, Job
 from zetcd.gateway.transport.http.exchange import (
@@ -300,7 +301,7 @@ def _screen_call(connection: HttpConnection, exchange: Exchange) -> HttpResponse
         # As in grpc-gateway, derive the HTTP status from the gRPC code instead of returning 405.
         return call_error(GrpcStatus(Code.UNIMPLEMENTED, "Method Not Allowed"))
     if not may_call(request, shared.options, is_secure=connection.is_secure):
-        text = f"requests from origin {request.header('origin')} are not allowed on this member; see the cors setting"
+        text = refused_origin(request.header("origin"))
         return call_error(GrpcStatus(Code.PERMISSION_DENIED, text))
     timeout = request.header("grpc-timeout")
     if timeout and parse_timeout(timeout.encode("latin-1")) is None:

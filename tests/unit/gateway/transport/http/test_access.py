@@ -42,8 +42,31 @@ def test_a_host_that_is_not_listed_is_told_so(target: str) -> None:
     browser.get("/health", {"Host": "good.example:1"})
 
 
-def test_every_origin_by_default() -> None:
+@pytest.mark.parametrize(
+    "headers",
+    [
+        {"Origin": "http://page.example", "Content-Type": "text/plain"},
+        {"Origin": "null", "Content-Type": "application/x-www-form-urlencoded"},
+        {
+            "Origin": "http://localhost:8000",
+            "Host": "localhost:2379",
+            "Sec-Fetch-Site": "same-site",
+        },
+        {"Origin": "http://a.example", "Host": "a.example", "Sec-Fetch-Site": "same-origin"},
+    ],
+)
+@pytest.mark.parametrize("path", ["/v3/kv/put", "/v3beta/kv/put", "/v3/watch"])
+def test_no_other_origin_by_default(path: str, headers: dict[str, str]) -> None:
     browser = Browser()
+    assert browser.say(request_of("POST", path, '{"key":"YQ=="}', headers)) == []
+    status, found, body = browser.answer()
+    assert status == 403
+    assert b"cors = [" in body
+    assert not CORS_NAMES & found.keys()
+
+
+def test_a_star_allows_every_origin() -> None:
+    browser = Browser(cors=("*",))
     call = browser.call("/v3/kv/range", headers={"Origin": "http://page.example"})
     browser.transport.respond_unary(call.token, b"")
     browser.listen()
@@ -108,7 +131,7 @@ def test_the_members_own_page_may_call_whatever_is_listed(
 
 
 def test_preflight() -> None:
-    browser = Browser()
+    browser = Browser(cors=("*",))
     browser.say("OPTIONS /v3/kv/put HTTP/1.1\r\nHost: a\r\nOrigin: http://page.example\r\n\r\n")
     status, headers, body = browser.answer()
     assert (status, body) == (200, b"")

@@ -214,6 +214,7 @@ def test_who_gets_none(path: str, more: Mapping[str, str], first: str) -> None:
 
 
 def test_a_page_from_elsewhere_gets_none() -> None:
+    assert asked(Browser(), more={"Origin": "https://good.example"}) == "HTTP/1.1 403 Forbidden"
     browser = Browser(cors=("https://good.example",))
     assert asked(browser, more={"Origin": "https://bad.example"}) == "HTTP/1.1 403 Forbidden"
     browser.heard = b""
