@@ -11,12 +11,15 @@ from zetcd.runtime.listening import listening_socket
 
 
 def bind(inbox: zmq.Socket[bytes], endpoint: str) -> None:
-    """Bind a socket, with the same behavior and errors as ``inbox.bind``.
+    """Bind a socket, with the same errors as ``inbox.bind``, and refuse connections that do not greet in ZMTP.
 
     Before binding a TCP port, libzmq uses netlink to list the network interfaces. It aborts if netlink is blocked, for
     example by systemd's ``RestrictAddressFamilies``. When netlink is unavailable, this function creates the listening
     socket itself and passes it to libzmq.
     """
+    # Without a ZAP domain, libzmq takes any unknown greeting for ZMTP 1.0. It would then read frames from the body of
+    # an HTTP request, which every web page can send to a local port.
+    inbox.setsockopt(zmq.ZAP_DOMAIN, inbox.getsockopt(zmq.ZAP_DOMAIN) or b"zetcd")
     if not endpoint.startswith("tcp://") or _has_netlink():
         inbox.bind(endpoint)
         return
