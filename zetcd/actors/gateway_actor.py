@@ -16,7 +16,7 @@ from zetcd.actors.gateway.node_side import INBOX, GatewayActor, gateway_options,
 from zetcd.actors.run import ActorContext
 from zetcd.config import Config
 from zetcd.config.native_urls import urls_of
-from zetcd.config.urls import is_secure, is_unix_socket
+from zetcd.config.urls import is_unix_socket
 from zetcd.errors import ExitCode, PortInUse
 from zetcd.gateway.native.gateway import NativeGateway
 from zetcd.gateway.native.session import Session
@@ -154,11 +154,8 @@ class NativeGatewayActor(GatewayActor[NativeGateway]):
 
 def _skips_certificates(config: Config) -> bool:
     """Return whether the etcd API requires client certificates while a native port accepts any client."""
-    security = config.client_transport_security
-    urls = config.listen_client_urls + config.listen_client_http_urls + config.standby.listen_urls
     return (
-        (security.client_cert_auth or bool(security.trusted_ca_file))
-        and any(map(is_secure, urls))
+        config.requires_client_certificates()
         and not all(map(is_unix_socket, config.listen_native_client_urls))
         and not config.native_client_keys_file
     )

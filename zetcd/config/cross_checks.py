@@ -10,6 +10,7 @@ from typing import Final
 
 from zetcd.config.auth_token import parse_auth_token
 from zetcd.config.auto_compaction import REVISION, parse_retention
+from zetcd.config.certificate_checks import check_authorities
 from zetcd.config.cipher_suites import unknown_suites
 from zetcd.config.membership_id import member_id_of
 from zetcd.config.rules import check_section, format_duration, format_value, key_of
@@ -443,6 +444,7 @@ _CHECKS: Final[tuple[Callable[[Config], Iterable[Problem]], ...]] = (
     _check_limits,
     _check_tls,
     _check_peer_tls,
+    check_authorities,
     _check_retention,
     _check_auth_token,
     _check_safeguards,

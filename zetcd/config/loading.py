@@ -20,6 +20,7 @@ from pathlib import Path
 from typing import Final
 
 from zetcd.common.saved_text import decode_text, with_newlines
+from zetcd.config.certificate_checks import check_default_urls, with_native_port_closed
 from zetcd.config.cross_checks import needed_limits, validate, validate_initial_member
 from zetcd.config.rules import Section, format_value, key_of, read_section, unknown_key
 from zetcd.config.tree import SECTIONS, Config
@@ -162,6 +163,7 @@ def config_from_table(table: Mapping[str, object], source: str = "") -> Config:
     """Build a configuration from a parsed TOML table. Raise `ConfigError` if it is invalid."""
     problems: list[Problem] = []
     config = _read(table, problems)
+    problems += check_default_urls(config, table)
     if not problems and os.access(config.wal_dir, os.R_OK) and not validate(config):
         # The configuration is valid with or without an existing log. Skip the check for a log, because a stalled disk
         # could make `zetcd status` hang.
@@ -212,7 +214,8 @@ def _read(table: Mapping[str, object], problems: list[Problem]) -> Config:
                 Problem(name, format_value(content), "must be a table", f"write [{name}]")
             )
     # `read_section` has already converted each value to its declared type.
-    return resolve_defaults(with_free_ports(dataclasses.replace(Config(), **values)))  # type: ignore[arg-type]
+    config = dataclasses.replace(Config(), **values)  # type: ignore[arg-type]
+    return resolve_defaults(with_free_ports(with_native_port_closed(config, table)))
 
 
 def _read_actor(

@@ -411,7 +411,7 @@ class TransportSecurity:
     client_cert_file: str = setting("")
     #: Path to the private key for ``client-cert-file``. Defaults to ``key-file``.
     client_key_file: str = setting("")
-    #: Require a client certificate for all incoming connections.
+    #: Require a client certificate for all incoming connections. Needs ``trusted-ca-file``.
     client_cert_auth: bool = setting(False)
     #: Path to the CA certificates, in PEM format, used to verify the remote side's certificate. As in etcd, when this
     #: is set, every incoming connection must present a certificate.
@@ -426,6 +426,11 @@ class TransportSecurity:
     allowed_hostname: tuple[str, ...] = setting(())
     #: Do not verify that a client certificate matches the connection's source address.
     skip_client_san_verification: bool = setting(False)
+
+    @property
+    def requires_certificates(self) -> bool:
+        """Return whether incoming TLS connections must present a certificate."""
+        return self.client_cert_auth or bool(self.trusted_ca_file)
 
     @property
     def is_any_set(self) -> bool:

@@ -102,7 +102,8 @@ class Config:
     runtime_dir: str = setting("")
     #: URLs to listen on for peer traffic. Use ``https`` to enable TLS.
     listen_peer_urls: tuple[str, ...] = setting(("tcp://127.0.0.1:2380",))
-    #: URLs to listen on for native protocol clients.
+    #: URLs to listen on for native protocol clients. If etcd API clients need certificates, this port is open only if
+    #: the file has a setting for the native protocol, such as this one.
     listen_native_client_urls: tuple[str, ...] = setting(("tcp://127.0.0.1:2382",))
     #: Path to the secret key used to encrypt the native protocol on all native client URLs. Generate the key with
     #: ``zetcd keys``. If empty, native connections are unencrypted.
@@ -368,6 +369,15 @@ class Config:
         urls = [*self.listen_peer_urls, *self.initial_advertise_peer_urls, *self.join]
         urls += [url for founder in founders for url in founder]
         return self.peer_transport_security.is_any_set or any(map(is_secure, urls))
+
+    def etcd_api_urls(self) -> tuple[str, ...]:
+        """Return all URLs at which this member serves the etcd API."""
+        return (*self.listen_client_urls, *self.listen_client_http_urls, *self.standby.listen_urls)
+
+    def requires_client_certificates(self) -> bool:
+        """Return whether the etcd API has a URL that admits only clients with a certificate."""
+        has_tls = any(map(is_secure, self.etcd_api_urls()))
+        return has_tls and self.client_transport_security.requires_certificates
 
     def raft_tick_seconds(self) -> float:
         """Return the duration of one Raft clock tick, in seconds."""

@@ -58,6 +58,7 @@ def config_warnings(config: Config) -> Iterator[Problem]:
     yield from _tiny_sizes(config)
     yield from _slowed_disk(config)
     yield from _cipher_suites(config)
+    yield from _no_authority(config)
     tokens = parse_auth_token(config.auth_token)
     for name in tokens.unknown if tokens else ():
         yield Problem(
@@ -116,6 +117,18 @@ def _cipher_suites(config: Config) -> Iterator[Problem]:
             "contains no usable TLS 1.2 cipher suites, so the defaults will be used",
             'add a TLS 1.2 cipher suite, or replace this setting with tls-min-version = "TLS1.3"',
         )
+
+
+def _no_authority(config: Config) -> Iterator[Problem]:
+    for attribute in ("client_transport_security", "peer_transport_security"):
+        security = getattr(config, attribute)
+        if security.auto_tls and security.client_cert_auth and not security.trusted_ca_file:
+            yield Problem(
+                f"{key_of(attribute)}.client-cert-auth",
+                "true",
+                "admits no certificate, because auto-tls has no authority",
+                "remove it, or set trusted-ca-file",
+            )
 
 
 def _slowed_disk(config: Config) -> Iterator[Problem]:

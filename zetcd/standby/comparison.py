@@ -138,8 +138,7 @@ def listener_differences(config: Config, etcd: Config) -> Iterator[Difference]:
 
 def requires_certificates(config: Config) -> bool:
     """Return whether the member requires a client certificate on its TLS ports."""
-    security = config.client_transport_security
-    is_asked = bool(security.trusted_ca_file) or security.client_cert_auth
+    is_asked = config.client_transport_security.requires_certificates
     return is_asked and any(map(is_secure, config.listen_client_urls))
 
 

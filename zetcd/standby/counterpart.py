@@ -46,7 +46,7 @@ class CounterpartProbe:
 
     def __init__(self, config: Config) -> None:
         security = config.client_transport_security
-        self._requires_certificates = security.client_cert_auth or bool(security.trusted_ca_file)
+        self._requires_certificates = security.requires_certificates
         self._log: structlog.stdlib.BoundLogger = structlog.get_logger()
         self._connected_at = self._next_at = 0.0
         #: The result of the latest poll, or None if the other cluster's state is unknown.

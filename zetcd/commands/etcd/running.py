@@ -41,6 +41,7 @@ from zetcd.common.go_text import os_error_text
 from zetcd.common.keys.encryption import KEY_FILE_VARIABLE
 from zetcd.common.version import API_VERSION
 from zetcd.config import Config, ConfigError, config_from_table
+from zetcd.config.certificate_checks import check_default_urls
 from zetcd.config.loading import contains_log, read_text
 from zetcd.errors import ExitCode, require_asserts
 from zetcd.telemetry import log as telemetry
@@ -145,6 +146,10 @@ def configure(settings: Settings, environment: Mapping[str, str]) -> Config:
     table["encryption-key-file"] = environment.get(KEY_FILE_VARIABLE, "")
     table["encryption-required"] = is_required(environment)
     config = config_from_table(table)
+    # The table has etcd's default URLs filled in, so it does not show which of them the user wrote.
+    written = {key: value for key, value in table.items() if key in settings.values()}
+    if problems := list(check_default_urls(config, written)):
+        raise ConfigError(problems=problems)
     for warning in translation.warnings:
         log.warning(warning)
     if not settings.is_set("data-dir"):

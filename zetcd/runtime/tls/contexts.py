@@ -2,7 +2,7 @@
 
 Connections are accepted under the same rules as in etcd. If a CA file is configured or client certificates are
 required, every client must present a certificate. The certificate must have a valid chain and must not be revoked. If
-allowed names are configured, it must also match one of them.
+allowed names are configured, it must also match one of them. Unlike etcd, a listener never trusts the system's CAs.
 
 Invariants
     - A context is never partially loaded. If the new files are inconsistent with each other, the old context remains in
@@ -134,8 +134,6 @@ def server_side(
         context.verify_mode = ssl.CERT_REQUIRED
         if security.trusted_ca_file:
             _trust(context, security)
-        else:
-            context.load_default_certs(ssl.Purpose.CLIENT_AUTH)
     return ServerSide(context, admission)
 
 
@@ -144,7 +142,7 @@ def certificate_policy(security: TransportSecurity) -> CertificatePolicy:
     with file_errors(security, "client_crl_file"):
         revoked = revoked_serials(security.client_crl_file)
     return CertificatePolicy(
-        security.client_cert_auth or bool(security.trusted_ca_file),
+        security.requires_certificates,
         security.allowed_cn,
         security.allowed_hostname,
         revoked,

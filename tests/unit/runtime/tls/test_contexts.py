@@ -88,6 +88,15 @@ def test_authorities_demand_certificates(
     assert not side.policy.refusal_of(ours)
 
 
+def test_the_systems_authorities_admit_nobody(
+    authority: Authority, server: Issued, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    monkeypatch.setenv("SSL_CERT_FILE", str(authority.file))
+    side = server_side(Config(), security_of(server, client_cert_auth=True))
+    ours, _ = shake_hands(side.context, context_of(authority, authority.issue("client")))
+    assert side.policy.refusal_of(ours).startswith("tls: failed to verify certificate")
+
+
 def chained(issued: Issued, *above: Authority) -> Issued:
     """Return a certificate whose file also contains the chain of issuing CAs."""
     files = (issued.certificate, *(each.file for each in above))
