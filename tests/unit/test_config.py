@@ -648,7 +648,8 @@ def test_members_have_tls_if_a_url_or_a_setting_says_so() -> None:
     assert not parse_config("").has_peer_tls()
     assert parse_config(PEER_HTTPS + PEER_SECTION + "auto-tls = true").has_peer_tls()
     # Other members may enable TLS later.
-    assert parse_config(PEER_SECTION + 'trusted-ca-file = "ca"').has_peer_tls()
+    plain = 'listen-peer-urls = ["tcp://127.0.0.1:2380"]\n'
+    assert parse_config(plain + PEER_SECTION + 'trusted-ca-file = "ca"').has_peer_tls()
     others = 'name = "a"\ninitial-cluster = "a=tcp://127.0.0.1:2380,b=https://127.0.0.1:3"'
     assert parse_config(others).has_peer_tls()
 

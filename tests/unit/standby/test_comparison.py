@@ -13,6 +13,7 @@ from zetcd.standby import comparison, probes
 
 TLS = "client-transport-security"
 GUARDED = {"listen-client-urls": ["https://127.0.0.1:2379"], TLS: {"client-cert-auth": True}}
+GUARDED["listen-native-client-urls"] = ["tcp://127.0.0.1:2382"]
 
 
 def config(table):

@@ -45,7 +45,7 @@ def test_certificates_beside_a_url_in_clear_are_warned_of(tmp_path: Path) -> Non
     text = peer_security(authority, member_certificate(authority))
     structlog.reset_defaults()
     with capture_logs() as logs:
-        with_certificates(config_of(tmp_path, text))
+        with_certificates(config_of(tmp_path, HTTPS.replace("https", "http") + text))
     assert [each["event"] for each in logs] == [
         "scheme is HTTP while key and cert files are present; ignoring key and cert files",
         "starting with peer TLS",
