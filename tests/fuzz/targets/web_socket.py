@@ -4,6 +4,8 @@ from __future__ import annotations
 
 from tests.fuzz.samples import small_cluster
 from tests.unit.gateway.transport.http.browser import masked, request_of
+from tests.waiting import wait_until
+from zetcd.gateway.transport.http.web_socket import is_loaded
 
 _UPGRADE = {
     "Connection": "Upgrade",
@@ -34,6 +36,7 @@ def samples():
 
 
 def feed(data):
+    wait_until(is_loaded, "an upgrade to WebSocket is answered at once")
     stage = small_cluster()
     stage.connect(data)
     assert stage.is_serving()

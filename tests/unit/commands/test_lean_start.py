@@ -12,7 +12,7 @@ import pytest
 from tests.ports import free_ports
 from zetcd.commands.lean_start import collector_paused
 
-_NEEDLESS = {"cryptography", "rich", "pygments", "yaml", "zetcd.offline"}
+_NEEDLESS = {"cryptography", "rich", "pygments", "tomlkit", "wsproto", "yaml", "zetcd.offline"}
 
 #: A script that runs the real command and prints the imported modules just before the spawner is forked.
 _REPORTING = """

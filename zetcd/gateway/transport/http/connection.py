@@ -8,6 +8,7 @@ from __future__ import annotations
 import sys
 from collections import Counter, deque
 from collections.abc import Iterator, Mapping
+from typing import TYPE_CHECKING
 
 import h11
 
@@ -15,8 +16,10 @@ from zetcd.common.defects import Defects
 from zetcd.gateway.transport.grpc import Event
 from zetcd.gateway.transport.grpc.timers import TimerWheel
 from zetcd.gateway.transport.http.exchange import HTTP_TOKENS, Binding, Exchange, HttpRequest
-from zetcd.gateway.transport.http.frames import FrameReader
 from zetcd.gateway.transport.http.options import HttpOptions, ListenerKind
+
+if TYPE_CHECKING:
+    from zetcd.gateway.transport.http.frames import Frames
 
 HttpEvent = Event | HttpRequest
 #: A task that translates JSON incrementally and yields the cost of each step; see `backlog`.
@@ -89,8 +92,8 @@ class HttpConnection:
             h11.SERVER, max_incomplete_event_size=shared.options.header_bytes_max
         )
         self.exchange: Exchange | None = None
-        #: The frame reader that replaces h11 once the client has switched to WebSocket.
-        self.frames: FrameReader | None = None
+        #: Replaces h11 once the client has switched to WebSocket.
+        self.frames: Frames | None = None
         #: Whether part of a request has arrived but its headers are still incomplete.
         self.has_partial = True
         #: The time at which the request's first byte arrived or the previous response was sent.

@@ -44,22 +44,16 @@ from zetcd.gateway.transport.http.exchange import (
     clean_path,
     read_request,
 )
-from zetcd.gateway.transport.http.frames import (
-    CLOSE,
-    NORMAL,
-    PING,
-    PONG,
-    PROTOCOL_ERROR,
-    Control,
-    FramePart,
-    FrameReader,
-    WebSocketFault,
-    frame,
-)
 from zetcd.gateway.transport.http.json_messages import BadJson, JsonReader, read_json
 from zetcd.gateway.transport.http.json_stream import JsonSplitter
 from zetcd.gateway.transport.http.options import ListenerKind
-from zetcd.gateway.transport.http.web_socket import bearer_of, is_upgrade, refusal, switch
+from zetcd.gateway.transport.http.web_socket import (
+    bearer_of,
+    is_loaded,
+    is_upgrade,
+    refusal,
+    switch,
+)
 from zetcd.gateway.transport.http.writing import (
     abort,
     call_error,
@@ -95,7 +89,7 @@ def receive(connection: HttpConnection, data: bytes) -> None:
     if connection.is_closed or connection.is_lingering:
         return
     if connection.frames is not None:
-        _take_frames(connection, connection.frames, data)
+        _take_frames(connection, data)
         return
     if connection.exchange is None and not connection.has_partial:
         connection.has_partial = True
@@ -424,7 +418,7 @@ def _end(connection: HttpConnection) -> None:
     if exchange.refusal is not None:
         respond(connection, exchange, exchange.refusal)
     elif exchange.is_web_socket:
-        _switch(connection, exchange)
+        _start(connection, _switch(connection, exchange))
     elif exchange.splitter is not None:
         try:
             exchange.splitter.end()
@@ -434,16 +428,15 @@ def _end(connection: HttpConnection) -> None:
         if not exchange.is_held:
             shared.events.append(HalfClosed(exchange.token))
     elif exchange.binding is not None:
-        _call(connection, exchange)
+        _start(connection, _read_call(connection, exchange))
     else:
         _mark_delivered(connection, exchange)
         event = HttpRequest(exchange.token, exchange.request, connection.listener_kind)
         shared.events.append(event)
 
 
-def _call(connection: HttpConnection, exchange: Exchange) -> None:
-    """Start a call once its single request message has arrived."""
-    job = _read_call(connection, exchange)
+def _start(connection: HttpConnection, job: Job) -> None:
+    """Run a job's first step at once, and any further steps in the background."""
     if next(job, None) is not None:
         backlog.add(connection, job, 0)
 
@@ -509,47 +502,42 @@ def _mark_delivered(connection: HttpConnection, exchange: Exchange) -> float | N
 # --- WebSocket ---------------------------------------------------------------------------------------
 
 
-def _switch(connection: HttpConnection, exchange: Exchange) -> None:
+def _switch(connection: HttpConnection, exchange: Exchange) -> Job:
     """Switch to WebSocket frames for both requests and responses."""
+    while not is_loaded():
+        yield backlog.ITERATION_WORK_MAX
+    from zetcd.gateway.transport.http.frames import Frames  # noqa: PLC0415 - see `is_loaded`
+
     machine = connection.machine
     connection.write(machine.send(switch(exchange.request)))
-    connection.frames = FrameReader()
+    connection.frames = Frames()
     exchange.has_sent_headers = True
     exchange.has_ended = False
     _open(connection, exchange)
-    _take_frames(connection, connection.frames, machine.trailing_data[0])
+    _take_frames(connection, machine.trailing_data[0])
 
 
-def _take_frames(connection: HttpConnection, reader: FrameReader, data: bytes) -> None:
+def _take_frames(connection: HttpConnection, data: bytes) -> None:
     """Handle a chunk of a client's WebSocket input."""
-    exchange = connection.exchange
+    exchange, frames = connection.exchange, connection.frames
     assert exchange is not None
     assert exchange.splitter is not None
-    try:
-        for each in reader.feed(data):
-            if type(each) is FramePart:
-                _take_messages(connection, exchange, exchange.splitter, each.data)
-            elif type(each) is Control:
-                _take_control(connection, exchange, each)
-            if not exchange.is_open:
-                return
-    except WebSocketFault as fault:
-        _close_call(connection, exchange, CloseReason.REFUSED)
-        close_web_socket(connection, exchange, PROTOCOL_ERROR, str(fault))
-
-
-def _take_control(connection: HttpConnection, exchange: Exchange, control: Control) -> None:
-    if control.opcode == CLOSE:
-        _close_call(connection, exchange, CloseReason.CANCELLED)
-        # Echo the client's close code, if it sent one, so that both sides report the same code.
-        code = int.from_bytes(control.payload[:2], "big") if len(control.payload) > 1 else NORMAL
-        close_web_socket(connection, exchange, code)
-    elif control.opcode == PING:
-        connection.write(frame(PONG, control.payload))
-        if connection.output_bytes > 2 * connection.shared.options.queue_bytes_max:
-            # A client that keeps sending pings without reading the replies would otherwise exhaust memory.
-            on_disconnect(connection)
-            connection.close()
+    assert frames is not None
+    for each in frames.feed(data):
+        if each.kind == "data":
+            _take_messages(connection, exchange, exchange.splitter, each.payload)
+        elif each.kind == "ping":
+            connection.write(frames.pong(each.payload))
+            if connection.output_bytes > 2 * connection.shared.options.queue_bytes_max:
+                # A client that keeps sending pings without reading the replies would otherwise exhaust memory.
+                on_disconnect(connection)
+                connection.close()
+        else:
+            ending = CloseReason.CANCELLED if each.kind == "close" else CloseReason.REFUSED
+            _close_call(connection, exchange, ending)
+            close_web_socket(connection, exchange, each.code, each.reason)
+        if not exchange.is_open:
+            return
 
 
 def head_of(exchange: Exchange) -> Head:

@@ -4,15 +4,17 @@ from __future__ import annotations
 
 import base64
 import binascii
-import hashlib
+import threading
+from functools import cache
+from importlib import import_module
 from typing import Final
 
 import h11
 
+from zetcd.common.threads import start_thread
 from zetcd.gateway.transport.http.exchange import HttpResponse, Request
 from zetcd.gateway.transport.http.writing import text_error
 
-_GUID: Final = b"258EAFA5-E914-47DA-95CA-C5AB0DC85B11"
 _VERSION: Final = "13"
 _KEY_BYTES: Final = 16
 
@@ -43,12 +45,26 @@ def refusal(request: Request) -> HttpResponse | None:
     return None
 
 
-def accept_key(request: Request) -> str:
-    """Return the Sec-WebSocket-Accept value, which proves to the client that its key was read."""
-    key = request.header("sec-websocket-key").encode("latin-1")
-    # The protocol requires SHA-1, but does not rely on it for security.
-    digest = hashlib.sha1(key + _GUID, usedforsecurity=False).digest()
-    return base64.b64encode(digest).decode("ascii")
+def is_loaded() -> bool:
+    """Return whether `frames` and wsproto can be imported without reading a file. The first call starts to load them.
+
+    A thread does that, because the gateway must keep serving while a disk is stalled.
+    """
+    return _loading().is_set()
+
+
+@cache
+def _loading() -> threading.Event:
+    ended = threading.Event()
+
+    def load() -> None:
+        try:
+            import_module("zetcd.gateway.transport.http.frames")
+        finally:
+            ended.set()
+
+    start_thread(load)
+    return ended
 
 
 def bearer_of(request: Request) -> str:
@@ -62,6 +78,9 @@ def bearer_of(request: Request) -> str:
 
 def switch(request: Request) -> h11.InformationalResponse:
     """Return the response that switches the connection to WebSocket."""
+    from wsproto.utilities import generate_accept_token  # noqa: PLC0415 - see `is_loaded`
+
+    key = request.header("sec-websocket-key").encode("latin-1")
     protocol = [("Sec-WebSocket-Protocol", "Bearer")] if bearer_of(request) else []
     return h11.InformationalResponse(
         status_code=101,
@@ -69,7 +88,7 @@ def switch(request: Request) -> h11.InformationalResponse:
         headers=[
             ("Upgrade", "websocket"),
             ("Connection", "Upgrade"),
-            ("Sec-WebSocket-Accept", accept_key(request)),
+            ("Sec-WebSocket-Accept", generate_accept_token(key).decode()),
             *protocol,
         ],
     )

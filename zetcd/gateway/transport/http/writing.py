@@ -16,7 +16,6 @@ from zetcd.gateway.transport.grpc import GrpcStatus
 from zetcd.gateway.transport.http.backlog import work_of
 from zetcd.gateway.transport.http.connection import HttpConnection, Job
 from zetcd.gateway.transport.http.exchange import Exchange, HttpResponse, Request
-from zetcd.gateway.transport.http.frames import CONTINUATION, NORMAL, TEXT_FRAME, close_frame, frame
 from zetcd.gateway.transport.http.json_messages import to_json
 from zetcd.gateway.transport.http.json_writer import STEP_BYTES, JsonWriter
 
@@ -35,6 +34,8 @@ _SMALL_BYTES_MAX: Final = 256 * 1024
 #: A list of small keys is about this many times larger in JSON than in protobuf.
 _JSON_GROWTH: Final = 4
 _WAITING_WORK: Final = 20
+#: The status with which a WebSocket is closed when its call ends.
+_NORMAL_CLOSURE: Final = 1000
 #: The number of recent stream messages whose JSON is kept. Each message has at most `STEP_BYTES`.
 _CACHED_LINES_MAX: Final = 256
 _REASONS: Final = {each.value: each.phrase for each in HTTPStatus} | {499: "Client Closed Request"}
@@ -108,7 +109,7 @@ def respond(connection: HttpConnection, exchange: Exchange, response: HttpRespon
 def end_response(connection: HttpConnection, exchange: Exchange) -> None:
     """Finish the response, then either prepare for the next request or close the connection."""
     if connection.frames is not None:
-        close_web_socket(connection, exchange, NORMAL)
+        close_web_socket(connection, exchange, _NORMAL_CLOSURE)
         return
     shared = connection.shared
     connection.write(connection.machine.send(h11.EndOfMessage()))
@@ -138,7 +139,8 @@ def close_web_socket(
     connection: HttpConnection, exchange: Exchange, code: int, reason: str = ""
 ) -> None:
     """Send a WebSocket CLOSE frame, then close the connection after a short delay if the client has not done so."""
-    connection.write(close_frame(code, reason))
+    assert connection.frames is not None
+    connection.write(connection.frames.close(code, reason))
     forget(connection, exchange)
     linger(connection)
 
@@ -228,7 +230,7 @@ def _begin_line(connection: HttpConnection, exchange: Exchange) -> None:
 def _write_line(connection: HttpConnection, text: bytes) -> None:
     """Send one message of a stream, as a line or as a WebSocket frame."""
     if connection.frames is not None:
-        connection.write(frame(TEXT_FRAME, text))
+        connection.write(connection.frames.text(text))
     else:
         connection.write(connection.machine.send(h11.Data(data=text + b"\n")))
 
@@ -289,12 +291,12 @@ def line_in_steps(connection: HttpConnection, exchange: Exchange, message: bytes
         _write_line(connection, b"".join([*chunks, b"}"]))
         return
     _begin_line(connection, exchange)
-    _write_chunk(connection, opening, TEXT_FRAME)
+    _write_chunk(connection, opening)
     exchange.part_left = len(message)
     exchange.writer = JsonWriter(exchange.binding.response, len(message))
     yield from part_in_steps(connection, exchange, message)
     if connection.frames is not None:
-        connection.write(frame(CONTINUATION, b"}"))
+        connection.write(connection.frames.text(b"}"))
     else:
         _write_chunk(connection, b"}\n")
 
@@ -356,9 +358,9 @@ def part_in_steps(connection: HttpConnection, exchange: Exchange, part: bytes) -
     exchange.part_left -= len(part)
 
 
-def _write_chunk(connection: HttpConnection, text: bytes, opcode: int = CONTINUATION) -> None:
+def _write_chunk(connection: HttpConnection, text: bytes) -> None:
     if connection.frames is not None:
-        connection.write(frame(opcode, text, is_final=False))
+        connection.write(connection.frames.text(text, is_final=False))
     else:
         connection.write(connection.machine.send(h11.Data(data=text)))
 

@@ -5,6 +5,7 @@ from __future__ import annotations
 from collections.abc import Mapping
 from dataclasses import replace
 
+from tests.waiting import wait_until
 from zetcd.gateway.etcd.methods import bindings, etcd_methods
 from zetcd.gateway.transport.grpc import Call, Closed, Opened
 from zetcd.gateway.transport.http import (
@@ -14,6 +15,7 @@ from zetcd.gateway.transport.http import (
     HttpTransport,
     ListenerKind,
 )
+from zetcd.gateway.transport.http.web_socket import is_loaded
 
 ENDPOINTS = {
     ListenerKind.CLIENT: frozenset({"/health", "/version"}),
@@ -27,6 +29,7 @@ class Browser:
     def __init__(self, surface: ListenerKind = ListenerKind.CLIENT, **options: object) -> None:
         limits = replace(HttpOptions(), **options)  # type: ignore[arg-type]
         self.transport = HttpTransport(bindings(etcd_methods()), ENDPOINTS, limits)
+        wait_until(is_loaded, "an upgrade to WebSocket is answered at once")
         self.now = 0.0
         number = self.transport.connect(self.now, surface)
         assert number is not None
@@ -123,6 +126,9 @@ def unchunk(body: bytes) -> bytes:
 
 def endings(events: list[HttpEvent]) -> list[Closed]:
     return [event for event in events if isinstance(event, Closed)]
+
+
+CONTINUATION, TEXT_FRAME, BINARY_FRAME, CLOSE, PING = 0x0, 0x1, 0x2, 0x8, 0x9
 
 
 def masked(opcode: int, payload: bytes, *, is_final: bool = True, mask: bytes = b"mask") -> bytes:

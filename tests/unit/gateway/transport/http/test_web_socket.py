@@ -7,7 +7,17 @@ from collections.abc import Mapping
 
 import pytest
 
-from tests.unit.gateway.transport.http.browser import Browser, endings, masked, request_of
+from tests.unit.gateway.transport.http.browser import (
+    BINARY_FRAME,
+    CLOSE,
+    CONTINUATION,
+    PING,
+    TEXT_FRAME,
+    Browser,
+    endings,
+    masked,
+    request_of,
+)
 from zetcd.errors import Code
 from zetcd.gateway.etcd.proto import rpc_pb2 as pb
 from zetcd.gateway.transport.grpc import (
@@ -20,7 +30,6 @@ from zetcd.gateway.transport.grpc import (
     StreamMessage,
 )
 from zetcd.gateway.transport.http import HttpEvent
-from zetcd.gateway.transport.http.frames import BINARY_FRAME, CLOSE, PING, TEXT_FRAME
 
 UPGRADE = {
     "Connection": "keep-alive, Upgrade",
@@ -138,7 +147,49 @@ def test_pings_are_answered_and_a_flood_of_them_is_not_kept() -> None:
     assert browser.is_closed
 
 
-@pytest.mark.parametrize("data", [b"GET / HTTP/1.1\r\n\r\n", b"\x81\x05Hello"])
+def test_a_close_without_a_code_is_normal() -> None:
+    browser = Browser()
+    switched(browser)
+    (closed,) = endings(browser.say(masked(CLOSE, b"")))
+    assert closed.ending is CloseReason.CANCELLED
+    assert frames(browser) == [(CLOSE, b"\x03\xe8")]
+
+
+@pytest.mark.parametrize("step", [1, 3, 64])
+def test_frames_may_be_cut_anywhere(step: int) -> None:
+    browser = Browser()
+    switched(browser)
+    text = '{"é":0,'.encode() + CREATE[1:] + b" " * 200
+    said = masked(TEXT_FRAME, text[:3], is_final=False) + masked(PING, b"p")
+    said += masked(CONTINUATION, b"", is_final=False) + masked(CONTINUATION, text[3:])
+    (message,) = [e for at in range(0, len(said), step) for e in browser.say(said[at : at + step])]
+    assert pb.WatchRequest.FromString(message.message).create_request.key == b"foo"
+    assert frames(browser) == [(0xA, b"p")]
+
+
+def test_text_that_is_not_utf_8_ends_the_call() -> None:
+    browser = Browser()
+    switched(browser)
+    (closed,) = endings(browser.say(masked(TEXT_FRAME, b'{"\xff')))
+    assert closed.ending is CloseReason.REFUSED
+    ((opcode, payload),) = frames(browser)
+    assert (opcode, int.from_bytes(payload[:2])) == (CLOSE, 1007)
+
+
+@pytest.mark.parametrize(
+    "data",
+    [
+        pytest.param(b"GET / HTTP/1.1\r\n\r\n", id="HTTP"),
+        pytest.param(b"\x81\x05Hello", id="not masked"),
+        pytest.param(masked(CONTINUATION, b" "), id="continuation of nothing"),
+        pytest.param(masked(TEXT_FRAME, b" ", is_final=False) * 2, id="message within a message"),
+        pytest.param(masked(PING, b"x", is_final=False), id="ping in chunks"),
+        pytest.param(masked(PING, b"x" * 126), id="ping too large"),
+        pytest.param(masked(0x3, b"x"), id="unknown"),
+        pytest.param(b"\xc1\x80" + bytes(4), id="reserved bit"),
+        pytest.param(b"\x81" + b"\xff" * 9 + bytes(4), id="length"),
+    ],
+)
 def test_what_is_no_frame_ends_the_call(data: bytes) -> None:
     browser = Browser()
     switched(browser)
