@@ -64,7 +64,7 @@ def archive_target(
     """Return the archive's target, or None if it was never recorded or, as ``warn`` is told, cannot be read."""
     file = directory / TARGET_NAME
     try:
-        text = plain_text(read_saved(file))
+        text = plain_text(read_saved(file), file)
         found = {each.name: each for each in assignments(text, "ZETCD_") if each.is_portable}
         return ArchiveTarget(*(_value(text, found, name) for name in _TARGET_VARIABLES))
     except FileNotFoundError:

@@ -19,6 +19,7 @@ from contextlib import suppress
 from pathlib import Path
 from typing import Final
 
+from zetcd.common.keys.unreadable import advice_for
 from zetcd.common.saved_text import decode_text, with_newlines
 from zetcd.config.certificate_checks import check_default_urls, with_native_port_closed
 from zetcd.config.cross_checks import needed_limits, validate, validate_initial_member
@@ -70,15 +71,8 @@ def read_saved(path: Path) -> bytes:
 
 
 def read_text(path: Path) -> str:
-    r"""Read a text file and normalize its line endings to ``\n``.
-
-    The file is decoded as UTF-8 unless a byte-order mark indicates another encoding.
-
-    Raises:
-        OSError: the file cannot be read.
-        ValueError: the file cannot be decoded. The message includes the line number.
-    """
-    return with_newlines(decode_text(read_saved(path)))
+    r"""Read a text file and normalize its line endings to ``\n``. Raise `OSError` if it is unreadable or not UTF-8."""
+    return with_newlines(decode_text(read_saved(path), path))
 
 
 def _section_hints() -> dict[str, str]:
@@ -111,15 +105,8 @@ def load_config(path: Path | str | None = None) -> Config:
     try:
         text = read_text(Path(path))
     except OSError as error:
-        problem = Problem(
-            "file",
-            format_value(str(path)),
-            error.strerror or str(error),
-            "specify a different file",
-        )
-        raise ConfigError(problems=[problem], source=str(path)) from error
-    except ValueError as error:
-        problem = Problem("file", format_value(str(path)), str(error), "save it as UTF-8")
+        mend = advice_for(error, "specify a different file")
+        problem = Problem("file", format_value(str(path)), error.strerror or str(error), mend)
         raise ConfigError(problems=[problem], source=str(path)) from error
     return parse_config(text, source=str(path))
 

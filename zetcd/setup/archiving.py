@@ -42,7 +42,6 @@ _POLL_SECONDS: Final = 0.5
 #: The first line of the files that administrators edit. systemd and shells lose a line that follows a byte-order mark.
 #: The line is empty, because a comment would break scripts that pass the file to ``env``.
 _FIRST_LINE: Final = "\n"
-_UNDECODABLE: Final = "\N{REPLACEMENT CHARACTER}"
 
 
 def write_target(host: Host, access: ArchiveAccess) -> None:
@@ -65,17 +64,13 @@ def _editable_text(variables: dict[str, str]) -> str:
 def with_edits(host: Host, secret: ClusterSecret) -> ClusterSecret:
     """Return the secret with the credentials that the archiver uses, which an administrator may have edited."""
     path = host.directory / CREDENTIALS_NAME
-    text = plain_text(read_saved(path)).removeprefix(_FIRST_LINE) if path.exists() else ""
+    text = plain_text(read_saved(path), path).removeprefix(_FIRST_LINE) if path.exists() else ""
     if not text.strip() or text == environment_text(secret.archive.variables):
         return secret
     for warning in comment_warnings(text, path):
         print_line(f"Warning: {warning}.")
     variables = {}
     for each in assignments(text):
-        if _UNDECODABLE in each.value:
-            raise SetupError(
-                f"{each.name} in {path} cannot be decoded; save the file as UTF-8", ExitCode.CONFIG
-            )
         # Without systemd, a shell reads the file.
         is_expanded = re.search(r"(?<!\\)[$`]", each.double_quoted + each.bare)
         if not host.is_system and (" " in each.bare or is_expanded):
@@ -92,8 +87,8 @@ def write_retention(host: Host, retention: str) -> None:
     path = host.directory / units.RETENTION_NAME
     if not path.exists():
         host.write(path, _editable_text({units.RETENTION_VARIABLE: retention}), FileMode.MEMBER)
-    elif _UNDECODABLE not in (text := plain_text(read_saved(path))):
-        host.write(path, text, FileMode.MEMBER)
+    else:
+        host.write(path, plain_text(read_saved(path), path), FileMode.MEMBER)
 
 
 def install_unit(host: Host, recipient: str) -> None:

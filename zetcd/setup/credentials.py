@@ -184,5 +184,5 @@ def _disk_keys(path: Path, secret: ClusterSecret) -> str:
 
     Keys are never removed, because existing data may still be encrypted with them.
     """
-    present = plain_text(path.read_bytes()) if path.exists() else ""
+    present = plain_text(path.read_bytes(), path) if path.exists() else ""
     return "".join(f"{each}\n" for each in secret.disk_keys if each not in present) + present

@@ -80,7 +80,7 @@ def plan(
                     "existing file will not be overwritten"
                 )
                 raise SetupError(text, ExitCode.CONFIG)
-        return InstallPlan(config, decode_text(host.config_file.read_bytes()))
+        return InstallPlan(config, decode_text(host.config_file.read_bytes(), host.config_file))
     name = given.name or socket.gethostname().partition(".")[0]
     member_config.check_name("--name", name)
     address = given.address or checks.default_address()

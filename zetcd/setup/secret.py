@@ -177,7 +177,7 @@ def _new_disk_key() -> str:
 def parse_secret(content: bytes, source: str) -> ClusterSecret:
     """Parse a cluster secret. Error messages never include any part of ``content``."""
     try:
-        lines = plain_text(content, "strict").split("\n")
+        lines = plain_text(content, source).split("\n")
         return msgspec.json.decode("\n".join(map(str.strip, lines)), type=ClusterSecret)
     except (msgspec.DecodeError, ValueError, RecursionError):
         raise SetupError(

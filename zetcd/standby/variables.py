@@ -38,7 +38,7 @@ def read(directory: Path, warn: Callable[[str], None] = lambda _: None) -> dict[
     """
     file = directory / FILE_NAME
     try:
-        text = decode_text(read_saved(file), "replace")
+        text = decode_text(read_saved(file), file)
     except FileNotFoundError:
         return {}
     for warning in comment_warnings(with_newlines(text), file):

@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import re
 import subprocess
+import sys
 import textwrap
 
 import pytest
@@ -12,7 +13,7 @@ from msgspec.structs import replace
 from zetcd.backup.stores.age_keys import Identities, write_identity
 from zetcd.commands.etcd.config_file import load_yaml
 from zetcd.commands.zetcdctl.member_profile import member_profile
-from zetcd.common.keys.curve import read_pair, read_public, write_keys
+from zetcd.common.keys.curve import UnusableKeys, read_pair, read_public, write_keys
 from zetcd.common.keys.encryption import read_keys
 from zetcd.config import load_config
 from zetcd.config.installation import archive_target
@@ -20,20 +21,18 @@ from zetcd.errors import ConfigError, InvalidArgument
 from zetcd.setup import archiving, units
 from zetcd.setup.host import Host
 from zetcd.setup.recovery import archive_named_in, make_recovery_file
-from zetcd.setup.report import SetupError
 from zetcd.setup.secret import read_secret
 from zetcd.standby import variables
 
 EDITORS = {
     "byte-order mark": lambda text: text.encode("utf-8-sig"),
-    "UTF-16": lambda text: text.replace("\n", "\r\n").encode("utf-16"),
+    "CRLF": lambda text: text.replace("\n", "\r\n").encode(),
     "CR": lambda text: text.replace("\n", "\r").encode(),
     "indented": lambda text: ("  " + text.replace("\n", "\n\t")).encode(),
     "trailing spaces": lambda text: text.replace("\n", "  \n").encode(),
 }
 COMMENTS = {
     "UTF-8 comment": lambda text: f"# clé\n{text}".encode(),
-    "Latin-1 comment": lambda text: f"# clé\n{text}".encode("latin-1"),
 }
 JOINED = {
     "joined by spaces": lambda text: text.replace("\n", " ").encode(),
@@ -56,20 +55,38 @@ def assert_same_meaning(file, read, forms):
         assert read(file) == meaning, (file.name, name)
 
 
-def test_a_machines_files_keep_their_meaning(host):
+def readers_of(host):
     secret = read_secret(host.secret_file)
     (host.directory / "archive.env").write_text("STORE_REGION=north\nAWS_PROFILE=' a '\n")
     (host.directory / "standby.env").write_text('ZETCD_STANDBY_PASSWORD=" a "\n')
     write_keys(host.directory, "alice")
-    for name, read in {
+    return {
         "disk.keys": lambda file: read_keys(str(file)).ids,
         "alice.key": lambda file: read_pair(str(file)),
         "alice.pub": lambda file: read_public(str(file)),
         "archive.env": lambda _: archiving.with_edits(host, secret).archive.variables,
-        "archive-target.env": lambda file: archive_target(file.parent),
+        "archive-target.env": lambda file: archive_target(file.parent, sys.exit),
         "standby.env": lambda file: variables.read(file.parent),
         "root.env": lambda file: member_profile(str(file)),
-    }.items():
+    }
+
+
+@pytest.mark.parametrize("encoding", ["utf-16", "utf-16-le", "utf-16-be", "utf-32", "latin-1"])
+def test_a_file_in_another_encoding_is_refused_by_name(host, encoding):
+    write_identity(host.directory / "identity")
+    others = {"config.toml": load_config, "join.secret": read_secret, "identity": Identities}
+    for name, read in (readers_of(host) | others).items():
+        file = host.directory / name
+        comment = "# clé\n" if encoding == "latin-1" else ""
+        file.write_text(comment + file.read_text(), encoding)
+        with pytest.raises((OSError, ConfigError, UnusableKeys, SystemExit)) as refusal:
+            read(file)
+        assert str(file) in str(refusal.value)
+        assert "save the file as UTF-8" in str(refusal.value)
+
+
+def test_a_machines_files_keep_their_meaning(host):
+    for name, read in readers_of(host).items():
         assert_same_meaning(host.directory / name, read, EDITORS | COMMENTS)
     assert_same_meaning(host.secret_file, read_secret, EDITORS | JOINED)
 
@@ -163,12 +180,6 @@ def test_a_target_is_read_as_a_shell_reads_it_or_causes_a_warning(tmp_path, writ
     assert len(warnings) == (url is None)
 
 
-def test_a_credential_is_never_guessed(host):
-    (host.directory / "archive.env").write_bytes(b"AWS_PROFILE=cl\xe9\n")
-    with pytest.raises(SetupError, match="AWS_PROFILE"):
-        archiving.with_edits(host, read_secret(host.secret_file))
-
-
 def in_a_shell(host):
     script = (
         '. ./archive.env; . ./archive-retention.env; echo "$STORE_REGION $ZETCD_ARCHIVE_RETENTION"'
@@ -184,7 +195,7 @@ def test_a_shell_loses_no_variable(host, init):
         file.write_text(file.read_text(), "utf-8-sig")
     assert in_a_shell(host) == f"north {units.RETENTION}\n"
     for file in (*files, host.config_file, host.directory / "disk.keys"):
-        file.write_bytes(EDITORS["UTF-16"](file.read_text("utf-8-sig")))
+        file.write_bytes(EDITORS["CRLF"](file.read_text("utf-8-sig")))
     assert init().exit_code == 0
     assert in_a_shell(host) == f"north {units.RETENTION}\n"
 

@@ -74,7 +74,7 @@ def _unquoted(line: str) -> str:
 
 def _read(file: Path) -> str:
     with file.open("rb") as opened:
-        return plain_text(opened.read(_FILE_BYTES_MAX))
+        return plain_text(opened.read(_FILE_BYTES_MAX), file)
 
 
 _read_once = cache(_read)

@@ -39,6 +39,7 @@ from zetcd.commands.etcd.translation import translate
 from zetcd.commands.lean_start import collector_paused
 from zetcd.common.go_text import os_error_text
 from zetcd.common.keys.encryption import KEY_FILE_VARIABLE
+from zetcd.common.saved_text import NotUtf8
 from zetcd.common.version import API_VERSION
 from zetcd.config import Config, ConfigError, config_from_table
 from zetcd.config.certificate_checks import check_default_urls
@@ -184,8 +185,8 @@ def with_all_sources(
 
         try:
             text = read_text(Path(str(file)))
-        except ValueError as error:
-            raise LauncherError(f"{file}: {error}; save the file as UTF-8") from error
+        except NotUtf8 as error:
+            raise LauncherError(str(error)) from error
         found = read_config_file(str(file), text)
         log.info(
             "loaded server configuration, other configuration command line flags and environment "

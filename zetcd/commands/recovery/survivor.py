@@ -19,10 +19,9 @@ import msgspec
 from zetcd.commands.full_disk import full_disks
 from zetcd.commands.json_option import json_option
 from zetcd.commands.progress_bars import ProgressBars
-from zetcd.common.saved_text import decode_text
 from zetcd.config import Config, config_from_table, load_config
 from zetcd.config.installation import setup_directory
-from zetcd.config.loading import read_saved
+from zetcd.config.loading import read_text
 from zetcd.errors import ExitCode, InvalidArgument, ZetcdError, cause_of
 from zetcd.messages.request_text import printable
 
@@ -100,7 +99,7 @@ def read_source(source: Path, wal_dir: str | None, bars: ProgressBars) -> Candid
     if source.is_dir() or source.suffix != ".json":
         return candidates_at(config_of(source, wal_dir), bars.record)
     try:
-        return msgspec.json.decode(decode_text(read_saved(source)), type=Candidates)
+        return msgspec.json.decode(read_text(source), type=Candidates)
     except (msgspec.DecodeError, ValueError, RecursionError) as error:
         raise InvalidArgument(
             f"{source} does not contain valid output from zetcd survivor -w json: {error}"

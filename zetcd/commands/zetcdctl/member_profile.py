@@ -7,7 +7,7 @@ from __future__ import annotations
 
 import sys
 
-from zetcd.common.saved_text import plain_text
+from zetcd.common.saved_text import NotUtf8, plain_text
 
 TYPE_CHECKING = False
 if TYPE_CHECKING:
@@ -30,7 +30,7 @@ def member_profile(path: str = PROFILE) -> dict[str, str]:
     """
     try:
         with open(path, "rb") as file:  # noqa: PTH123 - a quick get does not load pathlib
-            lines = plain_text(file.read()).split("\n")
+            lines = plain_text(file.read(), path).split("\n")
         from zetcd.common.environment_file import assignments  # noqa: PLC0415 - nor re and typing
 
         # Each line is parsed alone, so that an unmatched quote is harmless.
@@ -43,5 +43,7 @@ def member_profile(path: str = PROFILE) -> dict[str, str]:
         flags = ("endpoints", "cacert", "cert", "key")
         members = {"members": variables.get("ZETCD_ENDPOINTS", "")}
         return members | {each: variables[f"ETCDCTL_{each.upper()}"] for each in flags}
+    except NotUtf8 as error:
+        sys.exit(f"Error: {error}")
     except (OSError, ValueError, KeyError):
         return {}

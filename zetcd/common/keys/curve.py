@@ -198,16 +198,12 @@ def _content(path: str) -> str:
     try:
         with Path(path).open("rb") as stream:
             data = stream.read(_FILE_BYTES_MAX + 1)
+        if len(data) <= _FILE_BYTES_MAX:
+            return plain_text(data, path)
     except (OSError, ValueError) as error:
         # ValueError is raised if the path contains a null character.
         reason = error.strerror if isinstance(error, OSError) else error
         raise UnusableKeys(path, f"cannot be read: {reason}", advice_for(error)) from None
-    try:
-        if len(data) <= _FILE_BYTES_MAX:
-            # An escaped byte is not printable, so it is accepted in a comment but not in a name.
-            return plain_text(data, "surrogateescape")
-    except ValueError:
-        pass
     raise UnusableKeys(path, "is not a valid plain-text key file", _CREATE_HINT)
 
 

@@ -281,7 +281,7 @@ def _text(path: str) -> str:
         with Path(path).open("rb") as stream:
             data = stream.read(_FILE_BYTES_MAX + 1)
         if len(data) <= _FILE_BYTES_MAX:
-            return plain_text(data)
+            return plain_text(data, path)
     except OSError as error:
         is_missing = isinstance(error, FileNotFoundError)
         advice = (

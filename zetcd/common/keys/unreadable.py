@@ -10,6 +10,7 @@ from typing import Final
 _ADVICE: Final = {
     errno.ENOENT: "correct the path or create the file",
     errno.ENOTDIR: "correct the path",
+    errno.EILSEQ: "save the file as UTF-8",
     errno.EISDIR: "specify a file rather than a directory",
 }
 

@@ -77,9 +77,8 @@ def test_advice_that_loses_data_first_names_the_unread_archive(tmp_path, other):
     assert said.index("archive") < said.index("--min-index")
 
 
-@pytest.mark.parametrize("encoding", ["utf-8-sig", "utf-16"])
-def test_a_report_can_have_a_byte_order_mark(tmp_path, encoding):
+def test_a_report_can_have_a_byte_order_mark(tmp_path):
     report = saved(tmp_path / "a.json", Candidate("a1", "a", Recoverable(9, 2)))
     expected = survivor(report, "-w", "json").output
-    report.write_text(report.read_text(), encoding)
+    report.write_text(report.read_text(), "utf-8-sig")
     assert survivor(report, "-w", "json").output == expected

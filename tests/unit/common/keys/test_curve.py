@@ -94,7 +94,7 @@ def test_names_that_no_file_can_have(tmp_path: Path, name: str) -> None:
             b"-----BEGIN PRIVATE KEY-----\n",
             "TLS certificates or keys, which are meant for https:// endpoints",
         ),
-        (b"\xff\x00\x01", "not a valid plain-text key file"),
+        (b"\xff\x00\x01", "line 1 is not UTF-8"),
         (f"curve-secret {KEY} é".encode("latin-1"), "line 1 is not"),
     ],
 )

@@ -111,7 +111,7 @@ def test_a_file_of_keys(tmp_path: Path) -> None:
         (b"c2hvcnQ=\n", "line 1 is not a base64-encoded 32-byte key"),
         (b"# x\nnot base64!\n", "line 2 is not a base64-encoded 32-byte key"),
         (2 * (base64.b64encode(OLD) + b"\n"), "line 2 is a duplicate of an earlier line"),
-        (b"\xff\xfd", "line 1 is not a base64-encoded 32-byte key"),
+        (b"\xff\xfd", "line 1 is not UTF-8"),
         (b"#" * 100_000, "not a valid plain-text key file"),
         (None, "cannot be read: No such file"),
     ],
