@@ -14,7 +14,15 @@ from itertools import groupby
 from pathlib import Path
 from typing import Final, NamedTuple
 
-from zetcd.config.rules import BYTES, Rule, format_duration, key_of, unit_of, write_section
+from zetcd.config.rules import (
+    BYTES,
+    Rule,
+    format_duration,
+    key_of,
+    section_table,
+    unit_of,
+    value_text,
+)
 from zetcd.config.tree import SECTIONS, Config
 
 FILE: Final = Path(__file__).parents[1] / "docs/reference/configuration.md"
@@ -89,7 +97,7 @@ def _important() -> list[str]:
 
 
 def _defaults(kind: type) -> dict[str, str]:
-    return dict(line.split(" = ", 1) for line in write_section(kind(), is_whole=True))
+    return {key: value_text(value) for key, value in section_table(kind(), is_whole=True).items()}
 
 
 def _table(rows: Iterator[Row]) -> str:

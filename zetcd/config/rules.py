@@ -7,6 +7,7 @@ dataclass, and its TOML key is the attribute's name with hyphens instead of unde
 from __future__ import annotations
 
 import difflib
+import json
 from collections.abc import Iterable, Mapping
 from dataclasses import MISSING, Field, dataclass, field, fields
 from datetime import date, time
@@ -191,11 +192,15 @@ def unknown_key(
     return Problem(prefix + key, text, why, place or advice)
 
 
+def value_text(value: object) -> str:
+    """Format a setting's value for a message. JSON spells it as TOML does, and a member loads no TOML writer."""
+    is_plain = isinstance(value, (bool, str, list, tuple))
+    return json.dumps(value, ensure_ascii=False, default=str) if is_plain else repr(value)
+
+
 def format_value(value: object) -> str:
     """Format a value as TOML, truncated to fit on one line."""
-    text = (
-        toml_of(value) if isinstance(value, (bool, int, float, str, list, tuple)) else repr(value)
-    )
+    text = value_text(value)
     return text if len(text) <= _SHOWN_MAX else text[: _SHOWN_MAX - 1] + "…"
 
 
@@ -280,7 +285,7 @@ def _example(declared: Field[Any]) -> str:
     value: object = declared.default
     if isinstance(value, float) and _rule(declared).is_duration:
         value = format_duration(value)
-    return f"for example {key_of(declared.name)} = {toml_of(value)}"
+    return f"for example {key_of(declared.name)} = {value_text(value)}"
 
 
 # --- validation and writing ---------------------------------------------------------------------
@@ -311,33 +316,12 @@ def _is_within(rule: Rule, value: object) -> bool:
     )
 
 
-def write_section(section: Section, *, is_whole: bool) -> list[str]:
-    """Format a section as ``key = value`` lines, omitting default values unless ``is_whole`` is true."""
-    lines = []
+def section_table(section: Section, *, is_whole: bool) -> dict[str, object]:
+    """Return a section's keys and values as TOML has them, omitting default values unless ``is_whole`` is true."""
+    table = {}
     for declared in fields(section):
         rule = declared.metadata.get("rule")
         value = getattr(section, declared.name)
-        if not isinstance(rule, Rule) or (value == declared.default and not is_whole):
-            continue
-        text = toml_of(format_duration(value) if rule.is_duration else value)
-        lines.append(f"{key_of(declared.name)} = {text}")
-    return lines
-
-
-def toml_of(value: object) -> str:
-    """Format a value as TOML."""
-    if isinstance(value, bool):
-        return "true" if value else "false"
-    if isinstance(value, str):
-        return '"' + "".join(_escape(character) for character in value) + '"'
-    if isinstance(value, (list, tuple)):
-        return "[" + ", ".join(toml_of(part) for part in value) + "]"
-    return repr(value)
-
-
-def _escape(character: str) -> str:
-    if character in '"\\':
-        return "\\" + character
-    if ord(character) < 0x20 or ord(character) == 0x7F:
-        return f"\\u{ord(character):04x}"
-    return character
+        if isinstance(rule, Rule) and (is_whole or value != declared.default):
+            table[key_of(declared.name)] = format_duration(value) if rule.is_duration else value
+    return table

@@ -5,7 +5,7 @@ from __future__ import annotations
 from dataclasses import fields
 from typing import Final
 
-from zetcd.config.rules import key_of, toml_of, write_section
+from zetcd.config.rules import key_of, section_table, value_text
 from zetcd.config.tree import SECTIONS, Config
 
 _SHARED: Final = frozenset(
@@ -26,13 +26,13 @@ def is_shared(name: str) -> bool:
 def changed_settings(config: Config) -> dict[str, str]:
     """Map each setting that differs from its default to its value in TOML, or to "" if it is not shared."""
     sections = {"": config} | {f"{key_of(each)}.": getattr(config, each) for each in SECTIONS}
-    lines = (
-        (prefix + line).partition(" = ")
+    values = {
+        prefix + key: value
         for prefix, section in sections.items()
-        for line in write_section(section, is_whole=False)
-    )
-    always = {each: toml_of(getattr(config, each.replace("-", "_"))) for each in _ALWAYS}
-    changed = {name: value if is_shared(name) else "" for name, _, value in lines}
+        for key, value in section_table(section, is_whole=False).items()
+    }
+    always = {each: value_text(getattr(config, each.replace("-", "_"))) for each in _ALWAYS}
+    changed = {name: value_text(value) if is_shared(name) else "" for name, value in values.items()}
     # ``join`` writes its own ``auth-token``, so it needs the options to notice a difference. The paths stay private.
     token = ",".join(each for each in config.auth_token.split(",") if "-key=" not in each)
-    return always | changed | {"auth-token": toml_of(token)}
+    return always | changed | {"auth-token": value_text(token)}

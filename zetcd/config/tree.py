@@ -12,7 +12,7 @@ from typing import Final, NamedTuple
 
 from zetcd.common.scalars import NodeID, Ticks
 from zetcd.config.membership_id import cluster_id_of, member_id_of
-from zetcd.config.rules import Rule, key_of, setting, write_section
+from zetcd.config.rules import Rule, key_of, section_table, setting
 from zetcd.config.sections import (
     GIB,
     KIB,
@@ -29,6 +29,7 @@ from zetcd.config.sections import (
     WalConfig,
     WatchConfig,
 )
+from zetcd.config.toml_text import toml_text
 from zetcd.config.urls import is_secure, parse_initial_cluster
 
 #: The quota that applies when ``quota-backend-bytes`` is 0, as in etcd.
@@ -463,12 +464,11 @@ class Config:
 
         Only settings that differ from their defaults are written, unless ``is_whole`` is true.
         """
-        blocks = [write_section(self, is_whole=is_whole)]
+        table = section_table(self, is_whole=is_whole)
         for name in SECTIONS:
-            lines = write_section(getattr(self, name), is_whole=is_whole)
-            if lines:
-                blocks.append([f"[{key_of(name)}]", *lines])
-        return "\n\n".join("\n".join(block) for block in blocks if block) + "\n"
+            if section := section_table(getattr(self, name), is_whole=is_whole):
+                table[key_of(name)] = section
+        return toml_text(table)
 
 
 #: Maps each section's attribute name to its class, in output order. In TOML files, section names use hyphens instead of

@@ -7,7 +7,7 @@ from typing import Final
 
 from zetcd.config import config_from_table
 from zetcd.config.loading import parse_toml
-from zetcd.config.rules import toml_of
+from zetcd.config.toml_text import toml_text
 from zetcd.errors import ConfigError
 from zetcd.operator import names as paths
 from zetcd.operator.names import Names
@@ -45,12 +45,7 @@ def config_of(
 
     The member joins the peers listed in ``join``, or bootstraps a new cluster if that list is empty.
     """
-    table = _table(names, member, incarnation, template, join)
-    sections = {key: value for key, value in table.items() if isinstance(value, dict)}
-    lines = [f"{key} = {toml_of(value)}" for key, value in table.items() if key not in sections]
-    for name, section in sections.items():
-        lines += [f"[{name}]", *(f"{key} = {toml_of(value)}" for key, value in section.items())]
-    return "\n".join(lines) + "\n"
+    return toml_text(_table(names, member, incarnation, template, join))
 
 
 def problems_of(names: Names, template: Template) -> str:

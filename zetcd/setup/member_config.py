@@ -2,7 +2,6 @@
 
 from __future__ import annotations
 
-import json
 import re
 import secrets
 import tomllib
@@ -12,6 +11,7 @@ from typing import Any, Final, NamedTuple
 from zetcd.common.name_lookup import in_url
 from zetcd.config import Config
 from zetcd.config.shared import is_shared
+from zetcd.config.toml_text import edited_toml, toml_text
 from zetcd.config.urls import PEER_SCHEMES, HostPort, parse_url
 from zetcd.errors import ExitCode
 from zetcd.setup.host import Host
@@ -136,14 +136,16 @@ def listen_address(own_address: str) -> str:
 
 
 def config_text(settings: Mapping[str, object], head: str = _HEAD) -> str:
-    """Format settings as TOML, writing each nested dictionary as a section."""
+    """Return the text of a new ``config.toml``."""
+    return f"{head}\n\n{toml_text(settings)}"
 
-    def lines(table: Mapping[str, object]) -> list[str]:
-        plain = ((key, value) for key, value in table.items() if not isinstance(value, dict))
-        return [f"{key} = {json.dumps(value, ensure_ascii=False)}" for key, value in plain]
 
-    text = [head, "", *lines(settings)]
-    for name, section in settings.items():
-        if isinstance(section, dict):
-            text += ["", f"[{name}]", *lines(section)]
-    return "\n".join(text) + "\n"
+def edited_config(text: str, settings: Mapping[str, object]) -> str:
+    """Return the text of an existing ``config.toml`` with exactly these settings, and with its comments."""
+    try:
+        return edited_toml(text, settings)
+    except ValueError as error:
+        advice = (
+            f"Give it these settings by hand, and run this command again:\n\n{toml_text(settings)}"
+        )
+        raise SetupError(f"cannot edit config.toml: {error}. {advice}", ExitCode.CONFIG) from None

@@ -6,7 +6,6 @@ The new URLs go into ``initial-cluster``, where a member that has moved looks fo
 
 from __future__ import annotations
 
-import json
 import re
 import time
 import tomllib
@@ -25,7 +24,7 @@ from zetcd.setup import admin, checks
 from zetcd.setup.clones import require_no_clone
 from zetcd.setup.credentials import renew_certificates
 from zetcd.setup.host import FileMode, Host
-from zetcd.setup.member_config import listen_address, member_address_of
+from zetcd.setup.member_config import edited_config, listen_address, member_address_of
 from zetcd.setup.report import SetupError, print_line
 from zetcd.setup.secret import ClusterSecret, own_secret
 from zetcd.supervision.status_query import query_status
@@ -33,8 +32,6 @@ from zetcd.supervision.status_query import query_status
 #: How long the members may take to start, find each other and elect a leader.
 _TIMEOUT_SECONDS: Final = 120.0
 _POLL_SECONDS: Final = 1.0
-#: Matches a TOML string, or an array of strings.
-_VALUE: Final = r"""(?:"[^"\n]*"|'[^'\n]*'|\[(?:"[^"\n]*"|'[^'\n]*'|[^]"'])*\])"""
 
 
 def readdress(host: Host, arguments: Sequence[str]) -> None:
@@ -44,7 +41,8 @@ def readdress(host: Host, arguments: Sequence[str]) -> None:
     status = query_status(old).status
     verdict = status.verdict if status else None
     _require_members(urls, old, verdict)
-    new_text = rewrite_config(text, new_settings(tomllib.loads(text), old, urls))
+    table = tomllib.loads(text)
+    new_text = edited_config(text, table | new_settings(table, old, urls))
     config = config_from_table(tomllib.loads(new_text))
     require_no_clone(host, old, urls, verdict)
     print_line("Only addresses and certificates change. No data is lost.")
@@ -149,28 +147,6 @@ def _with_host(url: str, hosts: Mapping[str, str]) -> str:
     for old, new in hosts.items():
         url = url.replace(f"://{in_url(old)}:", f"://{in_url(new)}:")
     return url
-
-
-def rewrite_config(text: str, settings: Mapping[str, object]) -> str:
-    """Return a configuration file with these top-level settings, and with its other lines unchanged."""
-    wanted = tomllib.loads(text) | dict(settings)
-    for key, value in settings.items():
-        line = f"{key} = {json.dumps(value)}"
-        found = re.search(rf"(?m)^[ \t]*{key}[ \t]*=[ \t]*{_VALUE}", text)
-        if found is not None:
-            text = f"{text[: found.start()]}{line}{text[found.end() :]}"
-        else:
-            head = re.match(r"(?:[ \t]*(?:#.*)?\n)*", text)
-            assert head is not None, "the pattern also matches an empty string"
-            text = f"{head[0]}{line}\n{text[head.end() :]}"
-    try:
-        is_right = tomllib.loads(text) == wanted
-    except tomllib.TOMLDecodeError:
-        is_right = False
-    if not is_right:
-        lines = "".join(f"\n  {key} = {json.dumps(value)}" for key, value in settings.items())
-        raise SetupError(f"cannot edit config.toml; set these by hand:{lines}", ExitCode.CONFIG)
-    return text
 
 
 def _client_url(peer_url: str) -> str:

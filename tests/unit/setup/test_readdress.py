@@ -45,6 +45,7 @@ def test_only_the_addresses_change(config_file):
         assert config.listen_peer_urls == ("http://127.0.1.1:7380",)
         assert config.listen_client_urls == ("http://127.0.1.1:7379", "http://[::1]:7379")
         assert config.join == ("http://127.0.1.2:8380",)
+        assert '"http://127.0.1.1:7380",  # the peers\n' in config_file.read_text()
         assert config_file.read_text().endswith("\n[raft]\nfounding-wait = 1  # kept\n")
         assert config_file.with_name("config.toml.before-readdress").read_text() == before
 

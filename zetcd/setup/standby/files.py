@@ -19,7 +19,7 @@ from zetcd.errors import ExitCode
 from zetcd.setup import install
 from zetcd.setup.credentials import environment_text
 from zetcd.setup.host import FileMode, Host
-from zetcd.setup.member_config import config_text
+from zetcd.setup.member_config import config_text, edited_config
 from zetcd.setup.report import SetupError, print_line
 from zetcd.setup.standby.layout import Layout
 from zetcd.standby import variables
@@ -27,9 +27,7 @@ from zetcd.standby.local_etcd import Table, with_files
 from zetcd.standby.source import SourceOptions
 
 _LAYOUT_FILE: Final = "etcd.json"
-_HEAD: Final = """\
-# Generated from etcd's settings. You can edit this file; restart the member to apply your changes.
-# The file is rewritten when the member takes over etcd's port. Your values are preserved, but comments are not."""
+_HEAD: Final = "# Generated from etcd's settings. You can edit this file; restart the member to apply your changes."
 
 
 def saved_layout(host: Host) -> Layout | None:
@@ -66,9 +64,12 @@ def settings_text(settings: Table) -> str:
 
 
 def write_settings(host: Host, settings: Table) -> None:
-    """Write ``config.toml`` unless it already contains the same settings."""
-    if not host.config_file.exists() or read_settings(host) != settings:
+    """Create ``config.toml``, or change the settings in it that differ."""
+    if not host.config_file.exists():
         host.write(host.config_file, settings_text(settings), FileMode.MEMBER)
+    elif read_settings(host) != settings:
+        text = edited_config(read_text(host.config_file), settings)
+        host.write(host.config_file, text, FileMode.MEMBER)
 
 
 def with_readable_files(host: Host, settings: Table) -> Table:
