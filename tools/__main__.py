@@ -4,13 +4,14 @@ from __future__ import annotations
 
 from functools import partial
 
-from tools import commands, etcd_flags, settings, synchronous
+from tools import commands, etcd_flags, metrics, settings, synchronous
 from tools.protocol import files
 
 MADE = {
     commands.FILE: commands.text,
     commands.ZETCDCTL_FILE: commands.zetcdctl_text,
     etcd_flags.FILE: etcd_flags.document,
+    metrics.FILE: metrics.text,
     settings.FILE: settings.text,
     **{synchronous.CLIENT / f"{n}.py": partial(synchronous.made, n) for n in synchronous.MADE},
     **files.MADE,

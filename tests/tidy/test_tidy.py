@@ -12,7 +12,7 @@ from pathlib import Path
 
 import pytest
 
-from tools import commands, settings, synchronous
+from tools import commands, metrics, settings, synchronous
 from tools.__main__ import MADE
 from tools.protocol import files
 from zetcd.config import Config
@@ -302,7 +302,7 @@ def test_the_generated_files_of_the_protocol_are_current(path: Path, rewrite: bo
 
 
 @pytest.mark.parametrize(
-    "path", [settings.FILE, commands.FILE, commands.ZETCDCTL_FILE], ids=relative
+    "path", [settings.FILE, metrics.FILE, commands.FILE, commands.ZETCDCTL_FILE], ids=relative
 )
 def test_the_reference_is_current(path: Path, rewrite: bool) -> None:
     if rewrite:

@@ -1,4 +1,4 @@
-"""Tests that the metric definitions use etcd's names and match the documentation."""
+"""Tests that the metric definitions use etcd's names."""
 
 from __future__ import annotations
 
@@ -32,16 +32,3 @@ def test_buckets_are_those_of_etcd() -> None:
     usual = DEFINITIONS["grpc_server_handling_seconds"].buckets
     assert list(usual) == [0.005, 0.01, 0.025, 0.05, 0.1, 0.25, 0.5, 1, 2.5, 5, 10]
     assert exponential(0.1, 2, 4) == (0.1, 0.2, 0.4, 0.8)
-
-
-def test_the_document_says_what_the_help_text_says() -> None:
-    row = re.compile(r"^\| `(\w+)` \| (\w+) \| (.*?) ?\| (.*) \|$", re.MULTILINE)
-    text = (ROOT / "docs/reference/metrics.md").read_text()
-    documented = {
-        name: (kind, labels, says.replace("`", ""))
-        for name, kind, labels, says in row.findall(text)
-    }
-    assert documented == {
-        each.name: (each.kind.value, ", ".join(each.labels), each.help)
-        for each in DEFINITIONS.values()
-    }
