@@ -14,6 +14,7 @@ from itertools import groupby
 from pathlib import Path
 from typing import Final, NamedTuple
 
+from zetcd.common.units import binary_size_text
 from zetcd.config.rules import (
     BYTES,
     Rule,
@@ -27,7 +28,6 @@ from zetcd.config.tree import SECTIONS, Config
 
 FILE: Final = Path(__file__).parents[1] / "docs/reference/configuration.md"
 MARK: Final = "<!-- `python -m tools` writes the rest of this page from zetcd/config. -->"
-_UNITS: Final = (("TiB", 1 << 40), ("GiB", 1 << 30), ("MiB", 1 << 20), ("KiB", 1 << 10))
 
 #: The settings that most clusters should review, and when to change each of them.
 _IMPORTANT: Final = {
@@ -149,4 +149,4 @@ def _allowed(rule: Rule, is_size: bool) -> str:
 
 
 def _size(count: float) -> str:
-    return next((f"{count / size:g} {unit}" for unit, size in _UNITS if count >= size), f"{count}")
+    return binary_size_text(int(count)).replace(".0 ", " ").removesuffix(" B")

@@ -30,7 +30,7 @@ def parse_user_duration(text: str, field: str) -> float:
     Raises:
         InvalidArgument: the text is not a valid duration.
     """
-    seconds = 0.0 if text == "0" else seconds_in(text)
+    seconds = seconds_in(text)
     if seconds is None:
         limit = "a duration such as 90m, 168h, 7d or 2w"
         raise InvalidArgument(field=field, value=text, limit=limit)

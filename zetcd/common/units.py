@@ -1,6 +1,6 @@
-"""Parses sizes and durations in the forms that people write in settings and in zetcd's own flags.
+"""Sizes and durations in the forms that people write in settings and in zetcd's own flags.
 
-etcd's flags accept only Go's durations, which `durations` parses.
+etcd's flags accept only Go's durations, which `durations` parses. etcd's output has Go's forms, from `go_text`.
 """
 
 from __future__ import annotations
@@ -20,6 +20,8 @@ _SIZE: Final = re.compile(
 _UNIT_SECONDS: Final = {
     name: seconds
     for names, seconds in (
+        ("ns", 1e-9),
+        ("us µs μs", 1e-6),
         ("ms", 0.001),
         ("s sec secs second seconds", 1),
         ("m min mins minute minutes", 60),
@@ -29,7 +31,7 @@ _UNIT_SECONDS: Final = {
     )
     for name in names.split()
 }
-_AMOUNT: Final = re.compile(r"(\d{1,12}(?:\.\d+)?) *([a-z]+) *", re.ASCII)
+_AMOUNT: Final = re.compile(r"(\d{1,19}(?:\.\d*)?|\.\d+) *([a-zµμ]+) *", re.ASCII)
 
 
 def bytes_in(text: str) -> int | None:
@@ -44,8 +46,23 @@ def bytes_in(text: str) -> int | None:
 
 
 def seconds_in(text: str) -> float | None:
-    """Convert a duration such as ``90m``, ``1d12h`` or ``2 weeks`` to seconds, or return None if it is invalid."""
+    """Convert a duration such as ``90m``, ``1d12h`` or ``2 weeks`` to seconds, or return None if it is invalid.
+
+    Go's durations are valid too, including ``0`` without a unit.
+    """
+    if text == "0":
+        return 0.0
     amounts = _AMOUNT.findall(text)
     if not amounts or _AMOUNT.sub("", text) or any(u not in _UNIT_SECONDS for _, u in amounts):
         return None
     return sum(float(amount) * _UNIT_SECONDS[unit] for amount, unit in amounts)
+
+
+def binary_size_text(size: int) -> str:
+    """Format a byte count using the largest binary unit for which the value is at least 1.
+
+    >>> binary_size_text(1023), binary_size_text(1536), binary_size_text(5 << 30)
+    ('1023 B', '1.5 KiB', '5.0 GiB')
+    """
+    power = min(4, max(0, size.bit_length() - 1) // 10)
+    return f"{size / 1024**power:.1f} {' KMGT'[power]}iB" if power else f"{size} B"

@@ -13,7 +13,7 @@ from dataclasses import MISSING, Field, dataclass, field, fields
 from datetime import date, time
 from typing import Any, ClassVar, Final, Protocol, TypeVar, cast
 
-from zetcd.common.durations import UNIT_SECONDS, parse_duration
+from zetcd.common.durations import UNIT_SECONDS
 from zetcd.common.units import bytes_in, seconds_in
 from zetcd.errors import Problem
 
@@ -110,12 +110,9 @@ def parse_time(text: str) -> float:
     Raises:
         ValueError: the text is not a valid duration.
     """
-    try:
-        return parse_duration(text)
-    except ValueError:
-        if (seconds := seconds_in(text)) is None:
-            raise
-        return seconds
+    if (seconds := seconds_in(text)) is None:
+        raise ValueError(f"{text!r} is not a valid duration")
+    return seconds
 
 
 def format_duration(seconds: float) -> str:

@@ -21,6 +21,7 @@ from typing import Final, NamedTuple
 import psutil
 
 from zetcd.common.name_lookup import look_up, socket_address
+from zetcd.common.units import binary_size_text
 from zetcd.config import Config
 from zetcd.config.sections import GIB, MIB
 from zetcd.config.urls import HostPort, is_unix_socket, parse_url
@@ -129,13 +130,16 @@ def _assess_clock(found: Measurements) -> tuple[Grade, str]:
 
 
 def _assess_size(present: int, what: str, wanted: int) -> tuple[Grade, str]:
-    text = f"{present / GIB:.1f} GiB {what}"
+    text = f"{binary_size_text(present)} {what}"
     if present < _BYTES_MIN:
-        return Grade.FAILED, f"{text}, but a member requires at least {_BYTES_MIN / GIB:.1f} GiB"
+        return (
+            Grade.FAILED,
+            f"{text}, but a member requires at least {binary_size_text(_BYTES_MIN)}",
+        )
     if present < wanted:
         return (
             Grade.WARNING,
-            f"{text}; up to {wanted / GIB:.1f} GiB may be needed if the store reaches its quota",
+            f"{text}; up to {binary_size_text(wanted)} may be needed if the store reaches its quota",
         )
     return Grade.OK, text
 

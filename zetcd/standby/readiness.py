@@ -21,6 +21,7 @@ from zetcd.errors import Code, InvalidArgument
 from zetcd.gateway.etcd.proto import rpc_pb2 as pb
 from zetcd.health.verdict import MemberState, Severity
 from zetcd.health.verdict.standby import ReplicationObstacle, explain_obstacle
+from zetcd.health.words import mebibytes
 from zetcd.messages.standby import StandbyQuery, StandbyStatus, SwitchRequest
 from zetcd.runtime.standby_socket import MemberSocket
 from zetcd.runtime.tls.contexts import server_side
@@ -44,7 +45,6 @@ _WEAK_FENCE: Final = ("3.4.", "3.5.")
 _NEAR_QUOTA: Final = 0.9
 _ETCD_DEFAULT_QUOTA: Final = 2 * 1024**3
 _QUOTA_METRIC: Final = re.compile(rb"^etcd_server_quota_backend_bytes ([0-9.e+]+)$", re.MULTILINE)
-_MIB: Final = 1024**2
 #: Messages describing what the readiness check cannot verify, keyed by code.
 _UNVERIFIABLE: Final = {
     "unseen-settings": (
@@ -283,8 +283,8 @@ class EtcdEndpoints:
             quota = self._quota(address)
             if status.dbSize >= _NEAR_QUOTA * quota:
                 yield (
-                    f"etcd {status.version} at {address} is using {status.dbSize // _MIB:,} MiB of its "
-                    f"{quota // _MIB:,} MiB quota. A cutover sets a fence to block writes, but in this etcd "
+                    f"etcd {status.version} at {address} is using {mebibytes(status.dbSize)} of its "
+                    f"{mebibytes(quota)} quota. A cutover sets a fence to block writes, but in this etcd "
                     "version a NOSPACE alarm would override the fence. Compact and defragment etcd, or increase "
                     "its --quota-backend-bytes."
                 )

@@ -126,7 +126,7 @@ def the_check_lists_all(etcd, config, direct, fence, monkeypatch):
         "still blocked by cutover attempt 7",
         "The source has an active NOSPACE alarm",
         (
-            "of its 64 MiB quota. A cutover sets a fence to block writes, but in this etcd version "
+            "of its 64.0 MiB quota. A cutover sets a fence to block writes, but in this etcd version "
             "a NOSPACE alarm would override the fence. Compact and"
         ),
         "would reject this member's certificate",

@@ -126,7 +126,7 @@ def test_only_an_etcd_whose_fence_is_weak_is_refused_near_its_quota(tmp_path):
             standby.pass_through()
             standby.wait_following()
             is_weak = status.version.startswith("3.5.")
-            text = "MiB of its 16 MiB quota" if is_weak else "Ready for a cutover"
+            text = "MiB of its 16.0 MiB quota" if is_weak else "Ready for a cutover"
             cut_over(standby, text, check=True)
 
 

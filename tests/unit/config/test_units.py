@@ -8,6 +8,8 @@ import pytest
 
 from tests.wording import mentions
 from tools import settings
+from zetcd.common.durations import parse_duration
+from zetcd.common.units import seconds_in
 from zetcd.config import Config, ConfigError, parse_config
 from zetcd.config.auth_token import parse_auth_token
 from zetcd.config.auto_compaction import parse_retention
@@ -89,3 +91,10 @@ def test_the_operator_reads_quantities_as_the_api_server_writes_them():
     sizes = {"48Gi": 48 << 30, "1.5G": 15 * 10**8, "500k": 500_000, "4096": 4096, "": 0, "8x": 0}
     assert {each: bytes_of(each) for each in sizes} == sizes
     assert bytes_of("2254857830400m") == bytes_of("2.1Gi") == 21 * 2**30 // 10
+
+
+@pytest.mark.parametrize(
+    "text", ["0", ".5s", "5.s", "1h2m3.5s", "7us", "7µs", "7μs", f"{10**18}ns"]
+)
+def test_every_duration_of_go_is_also_one_of_ours(text):
+    assert seconds_in(text) == parse_duration(text)

@@ -39,7 +39,7 @@ from zetcd.commands.zetcdctl.password import prompt
 from zetcd.commands.zetcdctl.printer import Origin, Printable, renderer_of, unsupported
 from zetcd.commands.zetcdctl.probing import probed_scheme
 from zetcd.commands.zetcdctl.standard_input import read_input
-from zetcd.common.go_text import parse_duration, parse_int, quote, text_bytes
+from zetcd.common.go_text import parse_int, quote, text_bytes
 from zetcd.common.units import seconds_in
 from zetcd.errors import NotConnected, ZetcdError
 
@@ -49,12 +49,11 @@ _TRAILING_ARGS: Final = "zetcd.rest"
 
 def duration(value: str | float) -> float:
     """Parse a duration flag such as ``1.5s``, and return it in seconds."""
-    try:
-        return value if isinstance(value, float) else parse_duration(str(value))
-    except ValueError as error:
-        if (found := seconds_in(str(value))) is None:
-            raise ValueError(f"{error}: write a number with a unit, such as 30s or 5m") from None
-        return found
+    found = value if isinstance(value, float) else seconds_in(str(value))
+    if found is None:
+        advice = "write a number with a unit, such as 30s or 5m"
+        raise ValueError(f"invalid duration {quote(str(value))}: {advice}")
+    return found
 
 
 def seconds(value: str | int) -> int:

@@ -5,6 +5,7 @@ from __future__ import annotations
 from typing import Final
 
 from zetcd.api.sizes import LargestChildren, size_of
+from zetcd.common.units import binary_size_text
 from zetcd.health.top.advice import shell_quote
 from zetcd.health.words import pluralize
 from zetcd.messages.browse import ChildSize
@@ -19,20 +20,10 @@ def key_text(key: bytes) -> str:
     return printable(key.replace(b"\\", b"\\\\").decode("utf-8", "backslashreplace"))
 
 
-def size_text(size: int) -> str:
-    """Format a byte count using the largest unit for which the value is at least 1.
-
-    >>> size_text(1023), size_text(1536), size_text(5 << 30)
-    ('1023 B', '1.5 KiB', '5.0 GiB')
-    """
-    power = min(4, max(0, size.bit_length() - 1) // 10)
-    return f"{size / 1024**power:.1f} {' KMGT'[power]}iB" if power else f"{size} B"
-
-
 def progress_text(total: ChildSize, keys_left: int) -> str:
     """Return a progress line showing how much data has been scanned so far."""
     percent = min(99, 100 * total.keys // max(1, total.keys + keys_left))
-    return f"{percent}%: {pluralize(total.keys, 'key', 'keys')}, {size_text(size_of(total))} so far"
+    return f"{percent}%: {pluralize(total.keys, 'key', 'keys')}, {binary_size_text(size_of(total))} so far"
 
 
 def du_lines(largest: LargestChildren, separator: bytes, program: str = "zetcdctl") -> list[str]:
@@ -70,12 +61,12 @@ def _name(child: ChildSize, separator: bytes) -> str:
 
 def _cells(child: ChildSize, whole: int) -> tuple[str, ...]:
     return (
-        size_text(size_of(child)),
+        binary_size_text(size_of(child)),
         f"{100 * size_of(child) / whole:.0f} %",
         f"{child.keys:,}",
-        size_text(child.live_bytes),
+        binary_size_text(child.live_bytes),
         f"{child.old_revisions:,}",
-        size_text(child.history_bytes),
+        binary_size_text(child.history_bytes),
     )
 
 

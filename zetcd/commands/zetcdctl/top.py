@@ -17,8 +17,8 @@ from msgspec.structs import replace
 
 from zetcd.client import Client
 from zetcd.commands.zetcdctl.cli import Cli, command, emit, environment
-from zetcd.commands.zetcdctl.du_text import size_text
 from zetcd.commands.zetcdctl.printer import unsupported
+from zetcd.common.units import binary_size_text
 from zetcd.errors import Code, NotCapable, UnknownMessage, ZetcdError
 from zetcd.health.top import ROWS_MAX, Row, Top, from_json
 from zetcd.health.top.advice import format_prefix, shell_quote
@@ -157,9 +157,9 @@ def _cells(name: str, row: Row, seconds: int) -> tuple[str, ...]:
         name,
         f"{'~' * row.is_estimated}{row.calls:,}",
         f"{rate:,.{int(rate < 10)}f}",
-        size_text(row.received_bytes),
-        size_text(row.sent_bytes),
+        binary_size_text(row.received_bytes),
+        binary_size_text(row.sent_bytes),
         f"{row.watchers:,}",
-        size_text(row.backlog_bytes),
+        binary_size_text(row.backlog_bytes),
         f"{row.revisions_behind:,}",
     )

@@ -8,8 +8,8 @@ from pathlib import Path
 from typing import Final
 
 from zetcd.config import Config
-from zetcd.config.sections import MIB
 from zetcd.errors import CorruptSnapshot
+from zetcd.health.words import mebibytes
 from zetcd.offline.restore import restore_standby, size_note
 from zetcd.setup.report import SetupError, print_line
 from zetcd.standby.mirror import download_snapshot
@@ -26,7 +26,7 @@ def seed(source: SourceClient, config: Config, seconds: float) -> None:
         nonlocal reported_at
         if time.monotonic() - reported_at >= _PROGRESS_SECONDS:
             reported_at = time.monotonic()
-            print_line(f"  downloading the snapshot: {remaining_bytes // MIB:,} MiB remaining")
+            print_line(f"  downloading the snapshot: {mebibytes(remaining_bytes)} remaining")
 
     parent = Path(config.data_dir).parent
     parent.mkdir(mode=0o700, parents=True, exist_ok=True)
@@ -35,7 +35,7 @@ def seed(source: SourceClient, config: Config, seconds: float) -> None:
             snapshot = download_snapshot(source, file, seconds, report)
         except CorruptSnapshot as error:
             raise SetupError(f"{error.detail}; run this command again") from None
-        print_line(f"  import the snapshot ({snapshot.data_bytes / MIB:,.1f} MiB)")
+        print_line(f"  import the snapshot ({mebibytes(snapshot.data_bytes)})")
         info = restore_standby(config, snapshot)
     print_line(f"  seeded at revision {info.description.revision}")
     print_line(f"  {size_note(info.store_bytes, snapshot.data_bytes, config.quota_bytes() or 0)}")
