@@ -24,9 +24,8 @@ How it works
     machines that `counters` supports, instruction counts.
 
 Other programs
-    `experiments` contains the standalone benchmarks, such as ``python -m bench tails``. Run ``python -m bench --help``
-    to list them. Most of them start a cluster from `systems` and drive it with the closed-loop clients in `load`.
-    `micro` measures the gRPC transport without a cluster.
+    `experiments` contains the standalone benchmarks, such as ``python -m bench distance``. Run ``python -m bench --help``
+    to list them.
 
 Files
     fsync                the README's benchmark: put throughput against fsync latency
@@ -35,7 +34,6 @@ Files
     tls, builds          certificates for mutual TLS, and earlier releases to compare with
     summary, histogram   medians across rounds, and percentiles
     memory               a member's memory usage, including files on a tmpfs
-    floor                the baseline cost of socket and disk I/O for a single caller
     guard, machine       prevent concurrent benchmark runs, and describe the machine
 
 Worked example

@@ -19,12 +19,12 @@ import msgspec
 import zmq
 
 from bench.histogram import Buckets, Histogram
-from bench.load import LoadSocket
 from bench.results import Report
 from bench.schedule import OpenLoop
 from zetcd.common.keys.curve import read_pair
 from zetcd.messages.client import (
     HEADER_BYTES,
+    ClientHello,
     ErrorBody,
     FrameType,
     pack_frame,
@@ -96,6 +96,22 @@ def request_maker(spec: NativeSpec) -> MakeRequest:
     if spec.kind not in makers:
         raise ValueError(f"the native driver does not know {spec.kind!r}")
     return makers[spec.kind]
+
+
+class LoadSocket:
+    """A native protocol session that is shared by several virtual clients."""
+
+    def __init__(self, context: zmq.Context[zmq.Socket[bytes]], endpoint: str) -> None:
+        self.socket = context.socket(zmq.DEALER)
+        self.socket.setsockopt(zmq.LINGER, 0)
+        self.socket.set_hwm(100_000)
+        self.socket.connect(endpoint)
+        self.socket.send(pack_frame(FrameType.HELLO, 0, encode(ClientHello(client="bench"))))
+        if not self.socket.poll(10_000):
+            raise TimeoutError(f"{endpoint} does not answer")
+        header = unpack_header(self.socket.recv())
+        assert header.type == FrameType.WELCOME, f"{endpoint} answered {header}"
+        self.next_id = 1
 
 
 class _Run:

@@ -24,8 +24,8 @@ from rich.console import Console
 from rich.table import Table
 
 from bench import tls
+from bench.grpc_api import Api
 from bench.guard import Directory, interruptible, only_one
-from bench.large_calls import Api
 from bench.peers.build import build_program
 from bench.report.markdown import markdown
 from bench.report.publishing import save_table

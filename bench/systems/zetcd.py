@@ -4,10 +4,7 @@ from __future__ import annotations
 
 import contextlib
 import sys
-import tempfile
-from collections.abc import Callable
 from dataclasses import replace
-from pathlib import Path
 
 from bench import tls
 from bench.drivers import MemberView
@@ -47,12 +44,6 @@ _BATCHES = {
 
 class ZetcdCluster(Cluster):
     """A zetcd cluster that is queried through its supervisors, not its gateways, so no Go client is required."""
-
-    def change_configs(self, changed: Callable[[str], str]) -> None:
-        """Apply ``changed`` to the text of each member's configuration. Call this before the members start."""
-        for member in self.members:
-            file = self.directory.path / member.plan.name / "config.toml"
-            file.write_text(changed(file.read_text()))
 
     def replies(self) -> list[NodeReply]:
         """Request the status from every supervisor."""
@@ -153,11 +144,3 @@ def zetcd_cluster(
             )
         )
     return ZetcdCluster("zetcd", plans, directory)
-
-
-def temporary_cluster(
-    base_port: int, members: int = MEMBERS, parent: str | None = None
-) -> ZetcdCluster:
-    """Return a cluster in a new directory under ``parent``, which defaults to the system's temporary directory."""
-    directory = Directory("zetcd-bench", Path(parent or tempfile.gettempdir()).absolute())
-    return zetcd_cluster(directory, base_port, members)

@@ -24,7 +24,7 @@ from pathlib import Path
 
 import pytest
 
-from bench.aged_archive import Age, counting_log, make_older, write_aged
+from tests.aged_archive import Age, counting_log, make_older, write_aged
 from tests.integration.cluster import PATIENCE_SECONDS, Cluster, wait_until
 from tests.ports import free_base_port, free_ports, is_free
 from tests.unit.backup.archives import DAY, MONDAY, at, days_of, history_hash, ignored

@@ -1,4 +1,4 @@
-"""Counts what the readers of an old archive request. `bench archiving` and `bench restoring` measure the time."""
+"""Counts what the readers of an old archive request."""
 
 from __future__ import annotations
 
@@ -12,7 +12,7 @@ from pathlib import Path
 import pytest
 from structlog.testing import capture_logs
 
-from bench.aged_archive import Age, counting_log, write_aged
+from tests.aged_archive import Age, counting_log, write_aged
 from tests.unit.backup.archives import DAY, MONDAY, at, ignored
 from tests.unit.backup.history import CLUSTER, History
 from zetcd.backup.archiver import Archiver

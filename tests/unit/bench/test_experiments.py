@@ -3,13 +3,11 @@
 from __future__ import annotations
 
 import sys
-from pathlib import Path
 
 import pytest
 
 from bench import experiments
 from bench.__main__ import main, parser
-from tests.bounded import run_bounded
 
 
 @pytest.mark.slow
@@ -20,11 +18,3 @@ def test_an_experiment_is_listed_and_has_its_own_help(name, monkeypatch, capsys)
     with pytest.raises(SystemExit, match="0"):
         main()
     assert f"python -m bench {name}" in " ".join(capsys.readouterr().out.split())
-
-
-@pytest.mark.slow
-def test_put_cost_also_runs_as_a_module() -> None:
-    command = [sys.executable, "-m", "bench.put_cost", "--help"]
-    code, output = run_bounded(command, Path(__file__).parents[3], 100)
-    assert code == 0, output
-    assert "--puts" in output

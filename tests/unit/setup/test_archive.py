@@ -10,7 +10,7 @@ from pathlib import Path
 
 import pytest
 
-from bench.aged_archive import Age, write_aged
+from tests.aged_archive import Age, write_aged
 from tests.unit.setup.hosts import state, verifies, zetcd
 from zetcd.backup.continuity import MemberNotReady
 from zetcd.backup.lines import choose

@@ -54,7 +54,7 @@ from zetcd.runtime.lmdb.file_names import TABLES_NAME
 from zetcd.telemetry.progress import Progress, no_progress
 
 #: The default number of bytes to read, hash or copy per step. A step of this size takes half a millisecond. The data
-#: written in each step delays the log's next fdatasync (see `python -m bench tails`).
+#: written in each step delays the log's next fdatasync.
 SLICE_BYTES: Final = 512 * 1024
 #: The file name of a checkpoint that is still being written.
 _DRAFT_NAME: Final = f"own{PARTIAL_SUFFIX}"

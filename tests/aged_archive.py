@@ -1,4 +1,4 @@
-"""Builds an archive that has as many files as an old cluster's, for benchmarks and tests.
+"""Builds an archive that has as many files as an old cluster's.
 
 The archiver's own writers produce the files, but each segment holds only one entry, and nothing is synced.
 """
