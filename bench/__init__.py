@@ -24,8 +24,8 @@ How it works
     machines that `counters` supports, instruction counts.
 
 Other programs
-    `experiments` contains the standalone benchmarks, such as ``python -m bench distance``. Run ``python -m bench --help``
-    to list them.
+    `experiments` contains the standalone benchmarks, such as ``python -m bench distance``.
+    Run ``python -m bench --help`` to list them.
 
 Files
     fsync                the README's benchmark: put throughput against fsync latency

@@ -3,7 +3,7 @@
 The benchmark measures disk usage, memory usage, and the elapsed time for startup, catch-up, snapshot and restore.
 
 Files
-    member       runs a zetcd or etcd member as a process group and tracks its resource usage
+    store        starts a member on one store, waits until it serves, and tracks its resource usage
     steps        the test data and the steps performed on each store
     __main__     the command line and the table that compares the results with their targets
 """

@@ -16,8 +16,8 @@ from typing import Final, NamedTuple
 
 from bench import builds, tls
 from bench.guard import Refused, interruptible, only_one
-from bench.large_store.member import System
 from bench.large_store.steps import Plan, Run, Sizes, Times, churn, churn_periods
+from bench.large_store.store import System
 from bench.peers.build import build_program
 from bench.report.markdown import for_both, markdown
 from bench.report.publishing import directory_of, save_blocks

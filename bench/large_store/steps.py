@@ -17,7 +17,8 @@ from random import Random
 from typing import Final, NamedTuple
 
 from bench import tls
-from bench.large_store.member import STEP_SECONDS_MAX, Member, System
+from bench.guard import Directory
+from bench.large_store.store import STEP_SECONDS_MAX, Store, System
 from bench.systems.device import Device
 from zetcd.client import AsyncClient
 from zetcd.client.requests import Request, Response
@@ -106,6 +107,7 @@ class Run:
     def __init__(self, system: System, keys: int, plan: Plan, directory: Path) -> None:
         """Set up a run in ``directory``, which must be empty."""
         self._system, self._keys, self._plan, self._directory = system, keys, plan, directory
+        self._logs = Directory("logs", directory)
         self._values = pods()
         self._members = ExitStack()
         self._devices: list[Device] = []
@@ -206,9 +208,8 @@ class Run:
     def _records(self) -> int:
         return self._keys + int(self._plan.churn_seconds * self._plan.puts_per_second)
 
-    def _member(self, data_dir: Path) -> Member:
-        log = self._directory / f"{data_dir.name}.log"
-        member = Member(self._system, data_dir, log, 2**31 + 16_384 * self._records())
+    def _member(self, data_dir: Path) -> Store:
+        member = Store(self._system, data_dir, self._logs, 2**31 + 16_384 * self._records())
         self._members.callback(member.kill)
         return member
 
@@ -242,7 +243,7 @@ class Run:
         self._say(f"{step} took {seconds[0]:.1f} s")
 
     @contextmanager
-    def _putting(self, member: Member) -> Iterator[None]:
+    def _putting(self, member: Store) -> Iterator[None]:
         """Send small puts while a block runs, and record their latency."""
         stop = threading.Event()
 
@@ -264,7 +265,7 @@ class Run:
             stop.set()
             thread.join()
 
-    def _crash(self, member: Member) -> float:
+    def _crash(self, member: Store) -> float:
         """Time a start after a simulated power loss, until the first linearizable read."""
         marker = member.data_dir / "db" / "trust"
         if marker.exists():
@@ -276,13 +277,13 @@ class Run:
         self._check_count(member)
         return seconds[0]
 
-    def _check_count(self, member: Member) -> None:
+    def _check_count(self, member: Store) -> None:
         with member.client() as client:
             count = client.get_prefix(b"/registry/", count_only=True).count
         if count != self._keys:
             raise RuntimeError(f"{member.name} has {count:,} of {self._keys:,} values")
 
-    def _join(self, leader: Member) -> float:
+    def _join(self, leader: Store) -> float:
         """Time a new learner from its start until it can serve the leader's revision."""
         learner = self._member(self._learner_disk / "learner")
         leader.wait(lambda client: client.member_add([learner.peer_url], is_learner=True))
@@ -297,7 +298,7 @@ class Run:
         shutil.rmtree(learner.data_dir)
         return seconds[0]
 
-    def _save(self, member: Member, file: Path) -> float:
+    def _save(self, member: Store, file: Path) -> float:
         """Time ``etcdctl snapshot save``. Both systems use the same client."""
         command = [str(self._plan.etcdctl), f"--endpoints={member.client_url}"]
         command += tls.client_flags(member.client_url, "cacert", "cert", "key")

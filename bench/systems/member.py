@@ -1,4 +1,8 @@
-"""Starts, stops and kills a member of etcd or zetcd, for both the benchmarks and the tests."""
+"""Starts, stops and kills a member of etcd or zetcd, for both the benchmarks and the tests.
+
+This module launches a member from a command line. Tests that need a configured member, with its own disk, network or
+memory limit, use `tests.rig.node.Node`.
+"""
 
 from __future__ import annotations
 
@@ -145,6 +149,10 @@ class Member:
         )
         self._directory.remember(self._process.pid)
         end_if_interrupted()
+
+    def processes(self) -> list[psutil.Process]:
+        """Return the member's processes, or an empty list if it is not running."""
+        return self._process.tree() if self._process is not None else []
 
     def has_ended(self) -> bool:
         """Return whether the process has exited on its own."""

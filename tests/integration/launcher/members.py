@@ -19,7 +19,7 @@ from tests.ports import free_ports
 READY = "ready to serve client requests"
 
 
-class Member:
+class Member(MemberProcess):
     """A `zetcd etcd` process with its own directory and log file."""
 
     def __init__(
@@ -34,13 +34,18 @@ class Member:
         directory.mkdir(parents=True, exist_ok=True)
         self.directory = directory
         self._log_path = directory / "log"
-        self.process = MemberProcess(
+        super().__init__(
             [*prefix, sys.executable, "-m", *program, *arguments],
             self._log_path,
             environment={"PATH": "/usr/bin:/bin", **build_variables(), **(environment or {})},
             directory=directory,
             has_own_session=True,
         )
+
+    @property
+    def process(self) -> Self:
+        """The top-level process."""
+        return self
 
     def lines(self) -> list[dict[str, object]]:
         """Return the parsed log, asserting that every line is JSON in zap's format."""
@@ -55,27 +60,24 @@ class Member:
         """Wait until ``message`` appears in the log."""
 
         def is_there() -> bool:
-            code = self.process.poll()
+            code = self.poll()
             assert code is None, f"ended with {code}:\n{self._log_path.read_text()[-4000:]}"
             return message in self.messages()
 
         wait_until(is_there, f"{message!r} in the log of {self.directory.name}")
 
     def processes(self) -> list[psutil.Process]:
-        return self.process.tree()
+        return self.tree()
 
-    def end(self, number: signal.Signals) -> int:
+    def end(self, number: signal.Signals, seconds_max: float | None = PATIENCE_SECONDS) -> int:
         """Send a signal to the top-level process only, and wait until it and all its descendants have exited."""
         processes = self.processes()
-        code = self.process.end(number, PATIENCE_SECONDS)
+        code = super().end(number, seconds_max)
         wait_until(lambda: all(map(has_ended, processes)), "no process is left behind")
         return code
 
-    def __enter__(self) -> Self:
-        return self
-
     def __exit__(self, *_: object) -> None:
-        self.process.end(signal.SIGKILL)
+        super().end(signal.SIGKILL)
 
 
 def cluster_arguments(

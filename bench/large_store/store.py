@@ -1,15 +1,14 @@
-"""Runs a zetcd or etcd member on loopback using etcd's flags, and tracks its resource usage."""
+"""A zetcd or etcd store under measurement: its member's flags, when it serves, and the resources that it uses."""
 
 from __future__ import annotations
 
 import http.client
 import json
 import os
-import signal
 import socket
 import threading
 import time
-from collections.abc import Callable, Sequence
+from collections.abc import Callable, Iterator, Sequence
 from contextlib import ExitStack, closing, suppress
 from pathlib import Path
 from typing import Final, NamedTuple
@@ -17,9 +16,10 @@ from typing import Final, NamedTuple
 import psutil
 
 from bench import tls
+from bench.guard import Directory
 from bench.memory import memory_of, tmpfs_bytes_of
 from bench.systems import ClusterFailed
-from bench.systems.member import MemberProcess, dead_actors
+from bench.systems.member import Member, MemberPlan, dead_actors
 from zetcd.client import Client
 from zetcd.errors import ZetcdError
 from zetcd.runtime.lmdb.memory_directory import remove_orphans
@@ -47,21 +47,21 @@ def _free_urls(scheme: str) -> list[str]:
         return [f"{scheme}://127.0.0.1:{each.getsockname()[1]}" for each in sockets]
 
 
-class Member:
-    """A cluster member whose resource and disk usage are sampled while it runs."""
+class Store:
+    """A data directory whose memory and disk usage are sampled while a member serves it."""
 
-    def __init__(self, system: System, data_dir: Path, log: Path, quota_bytes: int) -> None:
+    def __init__(self, system: System, data_dir: Path, logs: Directory, quota_bytes: int) -> None:
         """Choose the member's ports without starting it."""
         self.system, self.name, self.quota_bytes = system, data_dir.name, quota_bytes
-        self.data_dir, self._log = data_dir, log
+        self.data_dir, self._logs = data_dir, logs
         self.client_url, self.peer_url = _free_urls("https" if system.is_tls else "http")
         #: The peak total file size, and the peak memory usage excluding the page cache.
         self.file_bytes_max = self.memory_bytes_max = 0
         #: The peak memory usage excluding the page cache, and a store or a snapshot in memory.
         self.heap_bytes_max = 0
-        self._process: MemberProcess | None = None
+        self._member: Member | None = None
 
-    def identity(self, *others: Member) -> list[str]:
+    def identity(self, *others: Store) -> list[str]:
         """Return the flags that are used both to start and to restore this member."""
         cluster = ",".join(f"{each.name}={each.peer_url}" for each in (self, *others))
         return [
@@ -71,7 +71,7 @@ class Member:
             f"--initial-cluster={cluster}",
         ]
 
-    def start(self, *others: Member) -> None:
+    def start(self, *others: Store) -> None:
         """Start the member as a new single-member cluster, or join ``others`` if any are given."""
         flags = [
             f"--listen-client-urls={self.client_url}",
@@ -81,37 +81,40 @@ class Member:
             f"--quota-backend-bytes={self.quota_bytes}",
             *tls.member_flags(self.client_url),
         ]
-        command = [*self.system.server, *self.identity(*others), *flags]
-        self._process = MemberProcess(command, self._log, has_own_session=True)
-        threading.Thread(target=self._keep_sampling, args=(self._process,), daemon=True).start()
+        command = (*self.system.server, *self.identity(*others), *flags)
+        self._member = member = Member(MemberPlan(self.name, command, self.client_url), self._logs)
+        member.start()
+        threading.Thread(target=self._keep_sampling, args=(member, member.pid), daemon=True).start()
 
     def client(self, timeout: float = 600.0) -> Client:
         """Return a client for this member's etcd API."""
         return Client(self.client_url, timeout=timeout, options=tls.client_options(self.client_url))
 
+    def _attempts(self, pause_seconds: float) -> Iterator[None]:
+        """Yield for each attempt to reach the member, until it exits or the step times out."""
+        deadline = time.monotonic() + STEP_SECONDS_MAX
+        while not self._member.has_ended() and time.monotonic() < deadline:
+            yield
+            time.sleep(pause_seconds)
+        raise RuntimeError(f"{self.name} does not serve:\n{self._member.log_tail()}")
+
     def wait(self, condition: Callable[[Client], object]) -> None:
         """Poll the member until ``condition`` is true."""
-        deadline = time.monotonic() + STEP_SECONDS_MAX
-        while self._process and self._process.poll() is None and time.monotonic() < deadline:
+        for _ in self._attempts(_SAMPLE_SECONDS):
             with suppress(ZetcdError), self.client(5.0) as client:
                 if condition(client):
                     return
-            time.sleep(_SAMPLE_SECONDS)
-        raise RuntimeError(f"{self.name} does not serve:\n{self._log.read_text()[-2000:]}")
 
     def wait_for_read(self, revision: int, *, is_linearizable: bool = True) -> None:
         """Poll until a read returns at least ``revision``. A bare request keeps client backoff out of the timing."""
         body = json.dumps({"key": "AA==", "serializable": not is_linearizable})
-        deadline = time.monotonic() + STEP_SECONDS_MAX
-        while self._process and self._process.poll() is None and time.monotonic() < deadline:
+        for _ in self._attempts(_POLL_SECONDS):
             connection = tls.http_connection(self.client_url, timeout=5)
             with closing(connection), suppress(OSError, http.client.HTTPException, ValueError):
                 connection.request("POST", "/v3/kv/range", body)
                 header = json.load(connection.getresponse()).get("header", {})
                 if int(header.get("revision", 0)) >= revision:
                     return
-            time.sleep(_POLL_SECONDS)
-        raise RuntimeError(f"{self.name} does not serve:\n{self._log.read_text()[-2000:]}")
 
     def kill(self) -> None:
         """Simulate a machine crash by killing all of the member's processes and discarding any in-memory store.
@@ -119,17 +122,17 @@ class Member:
         Raises:
             ClusterFailed: the member or one of its actors had already exited.
         """
-        if self._process is not None:
-            has_failed = self._process.poll() is not None or dead_actors(self._log)
-            processes = self._process.tree()
-            with suppress(ProcessLookupError):
-                os.killpg(self._process.pid, signal.SIGKILL)
-            self._process.wait()
-            self._process = None
+        member, self._member = self._member, None
+        if member is not None:
+            has_failed, processes = (
+                member.has_ended() or dead_actors(member.log),
+                member.processes(),
+            )
+            member.kill()
             psutil.wait_procs(processes, timeout=5)
             remove_orphans(abandoned=self.data_dir.resolve())
             if has_failed:
-                raise ClusterFailed(f"{self.name} lost a process:\n{self._log.read_text()[-2000:]}")
+                raise ClusterFailed(f"{self.name} lost a process:\n{member.log_tail()}")
 
     def file_bytes(self) -> int:
         """Return the disk space used by the member's files."""
@@ -140,13 +143,13 @@ class Member:
                     total += 512 * Path(folder, name).stat().st_blocks
         return total
 
-    def _keep_sampling(self, process: MemberProcess) -> None:
+    def _keep_sampling(self, member: Member, pid: int) -> None:
         measure_at, heap = 0.0, 0
-        while self._process is process:
+        while self._member is member:
             if time.monotonic() >= measure_at:
-                heap = memory_of(process.pid).anonymous_bytes
+                heap = memory_of(pid).anonymous_bytes
                 self.heap_bytes_max = max(self.heap_bytes_max, heap)
                 measure_at = time.monotonic() + _MEMORY_SECONDS
-            self.memory_bytes_max = max(self.memory_bytes_max, heap + tmpfs_bytes_of(process.pid))
+            self.memory_bytes_max = max(self.memory_bytes_max, heap + tmpfs_bytes_of(pid))
             self.file_bytes_max = max(self.file_bytes_max, self.file_bytes())
             time.sleep(_SAMPLE_SECONDS)
