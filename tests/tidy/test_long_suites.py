@@ -29,6 +29,19 @@ def listed(text):
     return re.findall(r"(?m)^  ([\w-]+) ", text)
 
 
+def make_commands(line):
+    """Return the targets that a line names: as code, with a variable, or as all of a command."""
+    target = r"make (suite NAME=[\w-]+|[a-z][a-z0-9-]*)(?![\w-])"
+    patterns = (
+        rf"`{target}",
+        rf"\b{target}(?= [A-Z_]+=(?<!NAME=))",
+        rf"(?:^\s*|: |\$\(|=\S+ |use ){target}(?=\s*(?:$|#|[\",)]|\d?>))",
+        r"\bmake (suite NAME=[\w-]+)",
+    )
+    found = {x.start(1): x[1] for each in patterns for x in re.finditer(each, line)}
+    return [found[each] for each in sorted(found)]
+
+
 def test_the_nightly_matrix_lists_suites_and_includes_the_simulator():
     suites = json.loads(run(sys.executable, "-S", "-m", "tools.suites.long", "--list").stdout)
     assert {each.partition(":")[0] for each in suites} <= set(catalog.SUITES)
@@ -55,6 +68,39 @@ def test_make_builds_the_wheel_before_a_suite_unless_the_sources_are_selected(wo
     assert before[-1].startswith("tools/wheel.sh")
     assert last.endswith("tools.suites.commands 'protocol'")
     assert "wheel.sh" not in run("make", "--dry-run", *words, "ZETCD_COMPILE=0").stdout
+
+
+def test_every_make_command_that_a_file_mentions_exists():
+    """The changelog is exempt, because it describes earlier releases."""
+    exempt = (
+        ":!CHANGELOG.md",
+        ":!tests/testdata/released",
+        f":!{Path(__file__).relative_to(ROOT)}",
+    )
+    found = run("git", "grep", "-nI", "-E", r"\bmake [a-z]", "--", ".", *exempt)
+    if found.returncode:
+        pytest.skip("needs a Git checkout")
+    lines = [each.split(":", 2) for each in found.stdout.splitlines()]
+    mentions = [(file, number, x) for file, number, text in lines for x in make_commands(text)]
+    assert len(mentions) > 100
+    known = TARGETS | {f"suite NAME={name}" for name in (*catalog.SUITES, "name")}
+    assert [each for each in mentions if each[2] not in known] == []
+
+
+@pytest.mark.parametrize(
+    ("line", "expected"),
+    [
+        ("Run `make gone`, or `make suite NAME=lost SEED=1`.", ["gone", "suite NAME=lost"]),
+        ("make gone     # in a block", ["gone"]),
+        ('print(f"replay: make gone SEED={seed}")', ["gone"]),
+        ('reason="needs a server: make gone"', ["gone"]),
+        ("VERSION=3.5 make gone", ["gone"]),
+        ("      - run: make gone", ["gone"]),
+        ('"make sure that it runs, or make room"', []),
+    ],
+)
+def test_commands_are_told_from_prose(line, expected):
+    assert make_commands(line) == expected
 
 
 def test_each_suite_has_prerequisites_and_commands_whose_modules_exist():
