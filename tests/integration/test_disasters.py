@@ -57,7 +57,14 @@ def test_a_snapshot_without_a_quorum_warns_if_the_log_holds_more(tmp_path: Path)
         wait_until(
             lambda: findings(leader, "no-quorum") and not leader.leadership()[1], "no leader"
         )
-        done = zetcdctl(leader, "snapshot", "save", tmp_path / "short.db")
+        done = zetcdctl(
+            leader,
+            "snapshot",
+            "save",
+            "--allow-unconfirmed",
+            "--command-timeout=2s",
+            tmp_path / "short.db",
+        )
         assert (done.returncode, "zetcdutl export" in done.stderr) == (0, True), done.stderr
         assert "may lack acknowledged writes" in leader.log()
 

@@ -94,11 +94,19 @@ def test_limits_are_set_and_listed_over_the_etcd_api(ctl: Control, cluster: Clus
     assert "/few/" not in web("limit", "list")
 
 
-def test_a_snapshot_on_a_full_volume_names_its_file(cluster, tmp_path, capfd):
+def test_a_snapshot_that_does_not_fit_names_its_file(cluster, tmp_path):
     path = tmp_path / "s.db"
-    (tmp_path / "s.db.part").symlink_to("/dev/full")
-    assert run(["--endpoints", cluster.nodes[0].endpoint, "snapshot", "save", str(path)]) == Exit.IO
-    assert f"{path} (no space left on device)" in capfd.readouterr().err
+    limited = [
+        "prlimit",
+        "--fsize=4096",
+        sys.executable,
+        "-B",
+        Path(sys.executable).with_name("zetcdctl"),
+    ]
+    words = ["--endpoints", cluster.nodes[0].endpoint, "snapshot", "save", path]
+    done = subprocess.run([*limited, *words], capture_output=True, text=True, check=False)
+    assert done.returncode == Exit.IO
+    assert f"{path} (file too large)" in done.stderr
     assert not list(tmp_path.iterdir())
 
 

@@ -5,7 +5,7 @@ from __future__ import annotations
 import hashlib
 import os
 from collections.abc import Callable, Iterator
-from contextlib import contextmanager
+from contextlib import closing, contextmanager
 from pathlib import Path
 from typing import Final
 
@@ -19,7 +19,8 @@ from zetcd.offline.check.member_lock import MemberPaths, lock_directories
 from zetcd.offline.check.store import probe
 from zetcd.offline.owner import as_owner_of
 from zetcd.offline.rebuild import no_log, open_recoverable_data
-from zetcd.runtime.files.durable import OSFile, OSFileSystem
+from zetcd.runtime.files.durable import OSFile
+from zetcd.runtime.files.partial_file import PartialFile
 from zetcd.runtime.lmdb import trust as lmdb_trust
 from zetcd.runtime.lmdb.backend import LmdbBackend
 from zetcd.runtime.lmdb.defragmentation import DefragmentableStore
@@ -70,16 +71,9 @@ def snapshot_file(path: Path) -> Iterator[Callable[[LmdbBackend], int]]:
     Raises:
         OSError: the file cannot be written.
     """
-    partial = path.with_name(f"{path.name}.part")
-    with unwind_before_dying():
-        descriptor = os.open(partial, os.O_RDWR | os.O_CREAT | os.O_TRUNC | os.O_CLOEXEC, 0o600)
-        try:
-            yield lambda store: _write(store, descriptor)
-            partial.rename(path)
-            OSFileSystem().sync_directory(str(path.parent))
-        finally:
-            os.close(descriptor)
-            partial.unlink(missing_ok=True)
+    with unwind_before_dying(), closing(PartialFile(path)) as partial:
+        yield lambda store: _write(store, partial.descriptor)
+        partial.publish(path)
 
 
 def _write(backend: LmdbBackend, descriptor: int) -> int:
