@@ -52,7 +52,7 @@ class _HastyStore(DirectoryStore):
 
     _newest = StoredObject("", 0)
 
-    def put(self, name: str, parts: Iterable[bytes]) -> bool:
+    def put(self, name: str, parts: Iterable[bytes], expected_bytes: int = 0) -> bool:
         path = self._root / name
         if not path.parent.is_dir():
             path.parent.mkdir(parents=True)
@@ -61,7 +61,9 @@ class _HastyStore(DirectoryStore):
             self._newest = StoredObject(name, size)
         return True
 
-    def list_objects(self, prefix: str = "", start: str = "") -> list[StoredObject]:
+    def list_objects(
+        self, prefix: str = "", start: str = "", *, is_hint: bool = False
+    ) -> list[StoredObject]:
         name = self._newest.name
         return [self._newest] if name.startswith(prefix) and name > start else []
 

@@ -39,7 +39,7 @@ class MemoryStore:
     def check(self, name: str) -> None:
         pass
 
-    def put(self, name: str, parts: Iterable[bytes]) -> bool:
+    def put(self, name: str, parts: Iterable[bytes], expected_bytes: int = 0) -> bool:
         content = b"".join(parts)
         fault = self.faults.pop() if self.faults else None
         if fault is not False and name not in self.objects:
@@ -56,7 +56,9 @@ class MemoryStore:
     def size(self, name: str) -> int:
         return len(self.read(name, sys.maxsize))
 
-    def list_objects(self, prefix: str = "", start: str = "") -> list[StoredObject]:
+    def list_objects(
+        self, prefix: str = "", start: str = "", *, is_hint: bool = False
+    ) -> list[StoredObject]:
         found = sorted(each for each in self.objects.items() if each[0] > start)
         return [StoredObject(name, len(each)) for name, each in found if name.startswith(prefix)]
 

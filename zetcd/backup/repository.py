@@ -450,7 +450,7 @@ class StoredArchive:
 
     def next_segment(self, index: Index, digest: bytes) -> SegmentName | None:
         """Return the longest segment that another member has written directly after ``index``, or None."""
-        listed = self._store.list_objects(self._folder + names_from(index + 1))
+        listed = self._store.list_objects(self._folder + names_from(index + 1), is_hint=True)
         names = (parse_segment_name(each.name.removeprefix(self._folder)) for each in listed)
         fitting = (
             each for each in names if each is not None and each.before == short_digest(digest)
@@ -498,7 +498,9 @@ class StoredArchive:
         description, content = joined_parts(segments)
         self._put_new(description.name, [content])
 
-    def _put_new(self, name: SegmentName | BaseName, parts: Iterable[bytes]) -> bool:
+    def _put_new(
+        self, name: SegmentName | BaseName, parts: Iterable[bytes], expected_bytes: int = 0
+    ) -> bool:
         """Write a new object. Return False if it already exists.
 
         The stored size is verified, because the member deletes archived entries from its log.
@@ -514,7 +516,7 @@ class StoredArchive:
                 size += len(part)
                 yield part
 
-        if not self._store.put(path, counted()):
+        if not self._store.put(path, counted(), expected_bytes):
             return False
         try:
             found = self._store.size(path)
@@ -591,7 +593,8 @@ class StoredArchive:
             if self.keys.seal is not None:
                 content = seal_base(content, self.keys.seal, self.cluster_id, revision)
             # An encrypted backup has a unique name, so it can only already exist if its own request was retried.
-            is_new = self._put_new(base, _hashed(content, digest.update)) or base.is_sealed
+            hashed = _hashed(content, digest.update)
+            is_new = self._put_new(base, hashed, info.trailer.tables_bytes) or base.is_sealed
         if is_new or not base.is_sealed:
             times = self.time_of(name.index, contents), time.time_ns() // 1_000_000
             checksum = digest.hexdigest() if is_new else ""

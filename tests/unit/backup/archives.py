@@ -98,7 +98,7 @@ class Troubled(DirectoryStore):
         super().__init__(root)
         self.troubles: list[str] = []
 
-    def put(self, name: str, parts: Iterable[bytes]) -> bool:
+    def put(self, name: str, parts: Iterable[bytes], expected_bytes: int = 0) -> bool:
         match self.troubles.pop() if self.troubles else "":
             case "full":
                 full = (_ for _ in [0] if self._fail())

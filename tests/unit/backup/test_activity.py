@@ -29,7 +29,7 @@ class Bucket(DirectoryStore):
     listed = 0
     denied = "nothing"
 
-    def list_objects(self, prefix="", start=""):
+    def list_objects(self, prefix="", start="", *, is_hint=False):
         if self.denied in prefix:
             raise PermissionError(prefix)
         found = super().list_objects(prefix, start)

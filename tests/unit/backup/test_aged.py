@@ -55,7 +55,9 @@ class Metered(DirectoryStore):
         self.reads += 1
         return super().read(name, size, offset)
 
-    def list_objects(self, prefix: str = "", start: str = "") -> list[StoredObject]:
+    def list_objects(
+        self, prefix: str = "", start: str = "", *, is_hint: bool = False
+    ) -> list[StoredObject]:
         found = super().list_objects(prefix, start)
         if len(found) > AGE.segments // 2:
             self.complete_listings += 1

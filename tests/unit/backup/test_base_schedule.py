@@ -35,7 +35,9 @@ class Listed(Troubled):
         super().__init__(root)
         self.prefixes: list[str] = []
 
-    def list_objects(self, prefix: str = "", start: str = "") -> list[StoredObject]:
+    def list_objects(
+        self, prefix: str = "", start: str = "", *, is_hint: bool = False
+    ) -> list[StoredObject]:
         self.prefixes.append(prefix.partition("/")[2])
         return super().list_objects(prefix, start)
 

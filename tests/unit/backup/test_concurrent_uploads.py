@@ -27,7 +27,7 @@ class Unconditional(DirectoryStore):
         super().__init__(root)
         self.before, self.after = [], []
 
-    def put(self, name, parts):
+    def put(self, name, parts, expected_bytes=0):
         if self.before:
             self.before.pop()(name)
         self.delete(name)

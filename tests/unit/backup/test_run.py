@@ -152,7 +152,7 @@ def test_changes_do_not_wait_for_a_slow_base(tmp_path: Path) -> None:
     may_finish = Event()
 
     class Slow(DirectoryStore):
-        def put(self, name: str, parts: Iterable[bytes]) -> bool:
+        def put(self, name: str, parts: Iterable[bytes], expected_bytes: int = 0) -> bool:
             assert "/base/" not in name or may_finish.wait(90)
             return super().put(name, parts)
 

@@ -8,6 +8,7 @@ import time
 from collections.abc import Callable, Iterable, Iterator
 from contextlib import contextmanager, suppress
 from datetime import timedelta
+from functools import partial
 from itertools import chain
 from typing import TYPE_CHECKING, Final, TypeVar, cast
 from urllib.parse import urlsplit
@@ -24,6 +25,7 @@ from zetcd.backup.stores.cloud_settings import (
     client_options,
     longer_timeout,
 )
+from zetcd.backup.stores.listings import EMPTY_LISTINGS, confirmed_listing, is_past
 from zetcd.backup.stores.object_store import StoredObject
 from zetcd.errors import InvalidArgument
 
@@ -33,9 +35,11 @@ if TYPE_CHECKING:
 
 #: Objects larger than this are sent as multipart uploads.
 _SINGLE_PART_BYTES: Final = 32 * 1024 * 1024
-#: Bytes in flight during a multipart upload. obstore sends 12 parts of 5 MiB concurrently, so they share the available
-#: bandwidth.
-_PARTS_BYTES: Final = 12 * 5 * 1024 * 1024
+_PART_BYTES_MIN: Final = 5 * 1024 * 1024
+#: S3 allows 10,000 parts. The rest is a margin, because an object's size is only estimated.
+_PARTS_MAX: Final = 9_000
+#: Bytes in flight during a multipart upload, unless one part is larger. The parts share the available bandwidth.
+_PARTS_BYTES: Final = 12 * _PART_BYTES_MIN
 _CHECK_CONTENT: Final = b"zetcd checks with this file that the object store keeps what it accepts\n"
 #: Matches the error that S3 returns when an upload to an Object Lock bucket has no checksum.
 NEEDS_CHECKSUM: Final = re.compile(r"Content-MD5|x-amz-checksum", re.IGNORECASE)
@@ -44,6 +48,11 @@ _DENIED: Final = re.compile(r"AccessDenied|PermissionDenied|status: 403")
 _UNSUPPORTED: Final = re.compile(r"NotImplemented|status: 501")
 #: Matches the responses with which a server asks its clients to try again later.
 _BUSY: Final = re.compile(r"status: (408|429|50[0234])")
+#: Matches the response to a write that met another one, which may have failed too. Azure also sends it for a name that
+#: is taken.
+_CONFLICT: Final = re.compile(r"status: 409")
+#: Matches the responses to a read that begins at the end of an object or beyond.
+_NO_RANGE: Final = re.compile(r"status: 416|NotPartial")
 #: Google Cloud Storage accepts one write per second to each name.
 _BUSY_PAUSE_SECONDS: Final = 1.0
 #: obstore also retries failures that waiting does not cure, such as a wrong endpoint, so it gets only a few attempts.
@@ -145,6 +154,8 @@ class CloudStore:
         self._s3: S3Config = {"disable_bulk_delete": True}
         #: Whether the server is assumed to honor ``If-None-Match``. Some servers ignore the header, and some reject it.
         self._has_conditions = True
+        #: Whether an error can pass for the end of a listing. obstore notices one in Azure's format.
+        self._hides_errors = scheme != "az"
         try:
             self._store = self._open(self._options)
         except (BaseError, ValueError) as error:
@@ -200,7 +211,8 @@ class CloudStore:
             try:
                 return request(store)
             except BaseError as error:
-                if not _BUSY.search(str(error)) or time.monotonic() >= deadline:
+                is_busy = isinstance(error, AlreadyExistsError) or _BUSY.search(str(error))
+                if not is_busy or time.monotonic() >= deadline:
                     raise
             time.sleep(_BUSY_PAUSE_SECONDS)
 
@@ -231,7 +243,7 @@ class CloudStore:
             return True
         return False
 
-    def put(self, name: str, parts: Iterable[bytes]) -> bool:
+    def put(self, name: str, parts: Iterable[bytes], expected_bytes: int = 0) -> bool:
         left = iter(parts)
         started = list[bytes]()
         size = 0
@@ -239,7 +251,7 @@ class CloudStore:
             started.append(part)
             size += len(part)
             if size > self._single_part_bytes:
-                return self._put_large(name, chain(started, left))
+                return self._put_large(name, chain(started, left), expected_bytes)
         content = b"".join(started)
         # A failure can reveal that the server needs checksums or rejects conditions. Each setting changes only once.
         while True:
@@ -254,19 +266,26 @@ class CloudStore:
         is_conditional = self._has_conditions
         if not is_conditional and self._exists(name):
             return False
+        mode: PutMode = "create" if is_conditional else "overwrite"
+
+        def write(store: LibraryStore) -> bool:
+            try:
+                obstore.put(store, name, content, mode=mode)
+            except AlreadyExistsError as error:
+                if _CONFLICT.search(str(error)) and not self._exists(name):
+                    raise
+                return False
+            return True
+
         with self._translate_errors():
             try:
-                mode: PutMode = "create" if is_conditional else "overwrite"
-                self._send(lambda store: obstore.put(store, name, content, mode=mode), len(content))
-            except AlreadyExistsError:
-                return False
+                return self._send(write, len(content))
             except BaseError as error:
                 if is_conditional and _UNSUPPORTED.search(str(error)):
                     self._drop_conditions("rejects")
                 raise
-        return True
 
-    def _put_large(self, name: str, parts: Iterator[bytes]) -> bool:
+    def _put_large(self, name: str, parts: Iterator[bytes], expected_bytes: int) -> bool:
         """Store an object using a multipart upload.
 
         Multipart uploads cannot be conditional, so the last of several concurrent writers wins.
@@ -282,10 +301,19 @@ class CloudStore:
                 failures.append(error)
                 raise
 
+        size = max(_PART_BYTES_MIN, expected_bytes // _PARTS_MAX)
+        at_once = max(1, _PARTS_BYTES // size)
         try:
             with self._translate_errors():
-                store = self._open(self._options_for(_PARTS_BYTES), self._part_retries)
-                obstore.put(store, name, noted(), use_multipart=True)
+                store = self._open(self._options_for(at_once * size), self._part_retries)
+                obstore.put(
+                    store,
+                    name,
+                    noted(),
+                    use_multipart=True,
+                    chunk_size=size,
+                    max_concurrency=at_once,
+                )
         except Exception:
             if failures:
                 raise failures[0] from None
@@ -296,35 +324,63 @@ class CloudStore:
         if not size:
             return b""
         with self._translate_errors(is_of_object=True):
-            return bytes(
-                self._send(lambda store: store.get_range(name, start=offset, length=size), size)
-            )
+            try:
+                return bytes(
+                    self._send(lambda store: store.get_range(name, start=offset, length=size), size)
+                )
+            except BaseError as error:
+                if _NO_RANGE.search(str(error)) and self.size(name) <= offset:
+                    return b""
+                raise
 
     def size(self, name: str) -> int:
         with self._translate_errors(is_of_object=True):
             return self._send(lambda store: store.head(name))["size"]
 
-    def list_objects(self, prefix: str = "", start: str = "") -> list[StoredObject]:
+    def list_objects(
+        self, prefix: str = "", start: str = "", *, is_hint: bool = False
+    ) -> list[StoredObject]:
         # obstore can only list entire folders. The listing is sorted, so use an offset to skip the names that sort
         # before the prefix, and stop at the first page that goes past it.
         folder, _, beginning = prefix.rpartition("/")
-        offset = max(prefix if beginning else "", start) or None
+        offset = max(prefix if beginning else "", start)
 
-        def list_folder(store: LibraryStore) -> list[StoredObject]:
+        def list_folder(after: str, store: LibraryStore) -> list[StoredObject]:
             found: list[StoredObject] = []
-            for chunk in obstore.list(store, folder or None, offset=offset, chunk_size=1000):
+            for chunk in obstore.list(store, folder or None, offset=after or None, chunk_size=1000):
                 found += (StoredObject(each["path"], each["size"]) for each in chunk)
-                if found and found[-1].name[: len(prefix)] > prefix:
+                if found and is_past(found[-1], prefix):
                     break
+            found.sort()
             return found
 
-        with self._translate_errors():
-            found = self._send(list_folder)
-        return sorted(each for each in found if each.name.startswith(prefix))
+        def list_after(name: str) -> list[StoredObject]:
+            with self._translate_errors():
+                return self._send(partial(list_folder, name or offset))
+
+        found = (
+            confirmed_listing(list_after, self._exists, prefix, self._busy_seconds)
+            if self._hides_errors and not is_hint
+            else list_after("")
+        )
+        if found is None:
+            raise OSError(
+                f"{self._url}: the object store does not complete the listing of {prefix or '/'}: try again later"
+            )
+        return [each for each in found if each.name.startswith(prefix)]
 
     def folders(self) -> list[str]:
-        with self._translate_errors():
-            return sorted(self._send(obstore.list_with_delimiter)["common_prefixes"])
+        found: set[str] = set()
+        for _ in range(EMPTY_LISTINGS):
+            with self._translate_errors():
+                found = set(self._send(obstore.list_with_delimiter)["common_prefixes"])
+            if found:
+                break
+        if found and self._hides_errors:
+            # Folders cannot be listed from an offset, so look for objects after the last one. "0" follows "/".
+            later = self.list_objects(start=max(f"{each}/" for each in found)[:-1] + "0")
+            found.update(each.name.partition("/")[0] for each in later if "/" in each.name)
+        return sorted(found)
 
     def delete(self, name: str) -> None:
         with suppress(FileNotFoundError), self._translate_errors(is_of_object=True):

@@ -80,7 +80,7 @@ class DirectoryStore:
                 f"{folder} is not writable by the current user: change its owner, or mount it read-write"
             )
 
-    def put(self, name: str, parts: Iterable[bytes]) -> bool:
+    def put(self, name: str, parts: Iterable[bytes], expected_bytes: int = 0) -> bool:
         self._require_disk(name)
         try:
             return self._put(self._root / name, parts)
@@ -132,7 +132,9 @@ class DirectoryStore:
         return (self._root / name).stat().st_size
 
     @_explaining_denial()
-    def list_objects(self, prefix: str = "", start: str = "") -> list[StoredObject]:
+    def list_objects(
+        self, prefix: str = "", start: str = "", *, is_hint: bool = False
+    ) -> list[StoredObject]:
         self._require_disk(prefix)
         folder, slash, _ = prefix.rpartition("/")
         return sorted(self._objects_in(folder + slash, prefix, start))

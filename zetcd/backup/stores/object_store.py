@@ -24,13 +24,14 @@ class ObjectStore(Protocol):
         """Verify that the store accepts and retains writes. This may leave behind a test object called ``name``."""
         ...
 
-    def put(self, name: str, parts: Iterable[bytes]) -> bool:
+    def put(self, name: str, parts: Iterable[bytes], expected_bytes: int = 0) -> bool:
         """Store an object durably and atomically. If it already exists, change nothing and return False.
 
         If two writers store the same name concurrently, both may succeed, and either version may remain. Objects that
         share a name must therefore be interchangeable.
 
-        If iterating over ``parts`` raises an exception, no object is created.
+        If iterating over ``parts`` raises an exception, no object is created. An object of many gigabytes needs
+        ``expected_bytes``, its approximate size.
         """
         ...
 
@@ -50,8 +51,13 @@ class ObjectStore(Protocol):
         """
         ...
 
-    def list_objects(self, prefix: str = "", start: str = "") -> list[StoredObject]:
-        """Return the objects whose names begin with ``prefix`` and sort after ``start``, sorted by name."""
+    def list_objects(
+        self, prefix: str = "", start: str = "", *, is_hint: bool = False
+    ) -> list[StoredObject]:
+        """Return the objects whose names begin with ``prefix`` and sort after ``start``, sorted by name.
+
+        If ``is_hint`` is set, a missing name does no harm, so the store saves the requests that confirm the listing.
+        """
         ...
 
     def folders(self) -> list[str]:

@@ -2,7 +2,9 @@
 
 from __future__ import annotations
 
+import sys
 import time
+from contextlib import redirect_stdout, suppress
 from pathlib import Path
 from typing import TYPE_CHECKING, Final
 
@@ -36,8 +38,16 @@ _HASH_SECONDS: Final = 600.0
 @click.command("list")
 @click.argument("url")
 @json_option("Print the output as a JSON array.")
+@click.option(
+    "--write-check",
+    is_flag=True,
+    envvar="ZETCD_BACKUP_WRITE_CHECK",
+    show_envvar=True,
+    help="In a bucket, first write a test file, and fail unless a listing shows it. This tells an empty bucket "
+    "from one whose listings all fail.",
+)
 @METADATA
-def list_command(url: str, *, is_json: bool, may_ask_metadata: bool) -> None:
+def list_command(url: str, *, is_json: bool, write_check: bool, may_ask_metadata: bool) -> None:
     """List the archives at URL.
 
     The output shows what can be restored from each archive and which decryption keys are required.
@@ -46,9 +56,14 @@ def list_command(url: str, *, is_json: bool, may_ask_metadata: bool) -> None:
 
     from zetcd.backup.catalog import archives_in  # noqa: PLC0415
     from zetcd.backup.listing import list_archive, text_of  # noqa: PLC0415
+    from zetcd.backup.stores.directory import DirectoryStore  # noqa: PLC0415
 
     with exit_on_error():
         store = ArchiveSource(url, may_ask_metadata=may_ask_metadata).store()
+        if write_check and not isinstance(store, DirectoryStore):
+            # The credentials may be allowed to write only to a cluster's folder. Warnings are not part of the output.
+            with suppress(PermissionError), redirect_stdout(sys.stderr):
+                store.check("setup/write-check")
         found = [list_archive(each.archive, name=each.name) for each in archives_in(store)]
         if is_json:
             click.echo(msgspec.json.format(msgspec.json.encode(found), indent=2).decode())

@@ -224,3 +224,57 @@ def test_other_urls_are_refused(server: S3Server, url: str) -> None:
         open_store(url, "--to")
     assert SECRET not in str(caught.value)
     assert not server.seen
+
+
+@pytest.mark.usefixtures("server")
+def test_a_read_beyond_the_end_gives_nothing_as_in_a_directory(tmp_path):
+    for store in (open_store("s3://bucket", "--to"), open_store(str(tmp_path), "--to")):
+        store.put("empty", [])
+        store.put("short", [b"12"])
+        assert (store.read("empty", 9), store.read("short", 9, 2)) == (b"", b"")
+
+
+def test_an_empty_history_record_is_replaced(server, tmp_path):
+    stored = StoredArchive(open_store("s3://bucket", "--to"), CLUSTER)
+    server.objects[f"{CLUSTER:016x}/history.json"] = b""
+    history = History(tmp_path / "member")
+    history.name_history(0xB)
+    history.add_entries(3)
+    with closing(Archiver(history.paths, stored, history.seen, seconds_max=0.0)) as archiver:
+        archiver.step(1.0, 1000)
+    assert stored.records.history() is not None
+    assert verify(stored, tmp_path, ignored)[0].revision == history.revision
+    history.close()
+
+
+class Conflicting(S3Server):
+    """Answers the next writes with 409, as S3 does while another write of the name is under way."""
+
+    conflicts = 1
+
+    def answer(self, method, path, head, body):
+        if method == "PUT" and self.conflicts:
+            self.conflicts -= 1
+            return Answer(409, b"<Error><Code>ConditionalRequestConflict</Code></Error>")
+        return super().answer(method, path, head, body)
+
+
+@pytest.mark.usefixtures("server")
+def test_a_conflict_counts_as_written_only_if_the_object_exists(monkeypatch):
+    with s3_server(Conflicting) as bucket:
+        monkeypatch.setenv("AWS_ENDPOINT_URL", bucket.url)
+        assert cloud.CloudStore("s3://bucket").put("a", [b"1"])
+        bucket.conflicts, impatient = 9, cloud.CloudStore("s3://bucket", seconds_max=0)
+        assert not impatient.put("a", [b"2"])
+        with pytest.raises(OSError, match="409"):
+            impatient.put("b", [b"2"])
+        assert bucket.objects == {"a": b"1"}
+
+
+def test_the_parts_of_a_huge_object_grow_so_that_ten_thousand_suffice(server):
+    expected = 60 * 2**30
+    store = cloud.CloudStore("s3://bucket", single_part_bytes=10)
+    assert store.put("a", [bytes(2**20)] * 15, expected)
+    sizes = [int(head["content-length"]) for method, _, head in server.seen if method == "PUT"]
+    assert sorted(sizes)[1] * 10_000 > expected
+    assert sum(sizes) == len(server.objects["a"]) == 15 * 2**20
