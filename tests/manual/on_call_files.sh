@@ -6,7 +6,7 @@ set -a
 . /etc/zetcd/root.env && . /etc/zetcd/archive.env
 set +a
 zetcd config check --show /etc/zetcd/config.toml
-zetcd backup list "$ZETCD_ARCHIVE" --json
+zetcd backup list "$ZETCD_ARCHIVE" --json --write-check
 
 # The encrypted data of a stopped member, which the restore has moved aside.
 stopped=$(ls -d /var/lib/zetcd/data.* | tail -1)
