@@ -37,7 +37,13 @@ from zetcd.actors.apply.log_lines import AlarmLog, log_auth_changes
 from zetcd.actors.apply.long_entry import Interrupted, LongEntry
 from zetcd.actors.apply.members import Members
 from zetcd.actors.apply.metrics import ApplyMetrics
-from zetcd.actors.apply.parts import leases_part, members_part, responses_part, standby_part
+from zetcd.actors.apply.parts import (
+    leases_part,
+    members_part,
+    old_files_part,
+    responses_part,
+    standby_part,
+)
 from zetcd.actors.apply.pending_responses import PendingResponses
 from zetcd.actors.apply.proposer import Proposer
 from zetcd.actors.apply.standby import StandbyTasks
@@ -79,7 +85,7 @@ from zetcd.messages.node import (
     WatchInterest,
 )
 from zetcd.messages.raft import LogEntry, SnapshotMetadata
-from zetcd.messages.snapshot import HistoryHold, SnapshotLoad
+from zetcd.messages.snapshot import FilesReplaced, HistoryHold, SnapshotLoad
 from zetcd.messages.standby import HoldConfirmed, ReplicatorPresent
 from zetcd.messages.state import ApplyActorState
 from zetcd.messages.storage import (
@@ -108,6 +114,7 @@ _Inbox = (
     | SnapshotLoad
     | StepAside
     | HistoryHold
+    | FilesReplaced
     | LivenessQuery
     | LeaderInfo
     | LeaderQuery
@@ -273,9 +280,9 @@ class ApplyActor(Actor):
         self._next_size = 0.0
         self._replay = ProgressLog(self.clock.now)
         self._opened_index = applier.state.consistent_index
-        self.parts = self._list_parts()
+        self.parts = self._list_parts(proposer)
 
-    def _list_parts(self) -> Parts:
+    def _list_parts(self, proposer: Proposer) -> Parts:
         return Parts(
             Part(
                 handlers(
@@ -294,6 +301,7 @@ class ApplyActor(Actor):
             leases_part(self._leader_tasks),
             members_part(self._members, self._applier, self._leader_tasks),
             self._maintenance.as_part(),
+            old_files_part(self._encryption, self._applier, proposer, self.mailbox),
         )
 
     def _record_catch_up(self, aside: StepAside) -> None:

@@ -71,6 +71,8 @@ class LogReleaser:
         self.kept_index: Index = 0
         #: Entries up to this index are no longer retained for follower catch-up.
         self._dropped: Index = 0
+        #: The same, for the entries that `zetcd.actors.log_replacement` deletes.
+        self._replaced: Index = 0
         self._raft_index: Index = 0
         #: The archiver's last reported progress, or None if there is no archive.
         self._hold: Hold | None = None
@@ -100,6 +102,11 @@ class LogReleaser:
     def drop(self, index: Index) -> None:
         """Stop retaining the entries up to ``index`` for follower catch-up."""
         self._dropped = index
+        self.is_due = True
+
+    def set_replaced_index(self, index: Index) -> None:
+        """Like `drop`, but independent of a downgrade."""
+        self._replaced = index
         self.is_due = True
 
     def has_archived(self, index: Index) -> bool:
@@ -143,11 +150,12 @@ class LogReleaser:
         """The index up to which log entries can currently be deleted."""
         storage = self._storage
         covered = min(storage.snapshot.index, self.kept_index)
-        index = max(covered - self._options.catchup_entries, min(covered, self._dropped))
+        dropped = max(self._dropped, self._replaced)
+        index = max(covered - self._options.catchup_entries, min(covered, dropped))
         index = self._cap_index(index, self._raft_index, self._options.held_bytes_max)
         if self._hold is None:
             return index
-        released = max(self._hold.released, min(self._hold.archived, self._dropped))
+        released = max(self._hold.released, min(self._hold.archived, dropped))
         return self._cap_index(index, released, self._options.unarchived_bytes_max)
 
     def _cap_index(self, index: Index, held_from: Index, bytes_max: int) -> Index:

@@ -47,7 +47,14 @@ from zetcd.messages.node import (
     SnapshotRead,
     StoreReplaced,
 )
-from zetcd.messages.snapshot import CheckpointMarked, LogSize, SnapshotFetch, SnapshotFrame
+from zetcd.messages.snapshot import (
+    CheckpointMarked,
+    FilesReplaced,
+    LogSize,
+    ReplaceFiles,
+    SnapshotFetch,
+    SnapshotFrame,
+)
 from zetcd.messages.state import SnapshotActorState
 from zetcd.runtime.files.checkpoints import CheckpointFiles
 from zetcd.runtime.files.gradual_removal import GradualFileSystem
@@ -79,6 +86,8 @@ _Inbox = (
     | LogSize
     | CheckpointNeeded
     | CheckpointMarked
+    | ReplaceFiles
+    | FilesReplaced
     | SnapshotFetch
     | SnapshotRead
     | SnapshotDrop
@@ -203,6 +212,7 @@ class SnapshotActor(Actor):
             parts.compaction_part(setting, store),
             parts.quota_part(self._space, store),
             parts.checkpoint_part(self._checkpointer, store),
+            parts.old_files_part(setting.config, self.mailbox),
             parts.client_snapshot_part(self._backups, store, self.clock),
             parts.history_hold_part(self.mailbox, self._checkpointer, self._backups),
             parts.transfer_part(self._transfer),

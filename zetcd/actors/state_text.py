@@ -79,6 +79,8 @@ def _apply(state: ApplyActorState) -> _Facts:
         yield "encryption_percent", encryption.percent
         if encryption.waits_for:
             yield "encryption_waits_for", ", ".join(encryption.waits_for)
+        if encryption.set_aside:
+            yield "encryption_files_to_delete", ", ".join(encryption.set_aside)
     if state.role is not None:
         yield from role_facts(state.role).items()
 

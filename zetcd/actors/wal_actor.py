@@ -24,6 +24,7 @@ from zetcd.actors.commit_delay import CommitDelay
 from zetcd.actors.disk_pressure import DiskPressure
 from zetcd.actors.downgrade import LogFormat
 from zetcd.actors.log_release import DEFAULT_RELEASE, LogReleaser, ReleaseOptions
+from zetcd.actors.log_replacement import LogReplacement
 from zetcd.actors.parts import Part, Parts, handlers, ignored, on
 from zetcd.actors.repair.log_repair import LogRepair
 from zetcd.actors.repair.unusable_log import UnusableLog, open_usable_log
@@ -44,8 +45,10 @@ from zetcd.messages.snapshot import (
     CheckpointMark,
     CheckpointMarked,
     CheckpointsKept,
+    FilesReplaced,
     LogRelease,
     LogSize,
+    ReplaceFiles,
 )
 from zetcd.messages.state import WalActorState
 from zetcd.messages.storage import (
@@ -80,6 +83,7 @@ _Inbox = (
     | CheckpointVerified
     | DamageFound
     | LogRelease
+    | ReplaceFiles
     | LeaderInfo
     | MemberTable
     | ClusterVersion
@@ -231,6 +235,7 @@ class WalActor(Actor):
         self._releaser = LogReleaser(storage, release)
         self._releaser.poll_archive(clock.now())
         self._format = LogFormat(storage, self._releaser)
+        self._replacement = LogReplacement(storage, self._releaser)
         self._repair = LogRepair(storage, self._releaser, clock.now())
         #: A checkpoint that will be marked as soon as the log reaches its index.
         self._mark: SnapshotMetadata | None = None
@@ -287,6 +292,7 @@ class WalActor(Actor):
                 on(CheckpointMark, self._on_mark),
                 on(CheckpointsKept, lambda kept: self._releaser.set_kept_index(kept.index)),
                 on(LogRelease, lambda release: self._releaser.set_raft_index(release.index)),
+                on(ReplaceFiles, self._on_replace),
                 on(MemberTable, self._on_members),
                 on(ClusterVersion, self._format.set_version),
                 ignored(LeaderInfo),
@@ -296,6 +302,11 @@ class WalActor(Actor):
 
     def _on_mark(self, mark: CheckpointMark) -> None:
         self._mark = mark.snapshot
+
+    def _on_replace(self, request: ReplaceFiles) -> None:
+        # A new segment needs a file descriptor, and the request is repeated.
+        if not descriptor_problem() and self._replacement.step(request):
+            self.mailbox.send(SNAPSHOT, FilesReplaced(request.index))
 
     def _on_members(self, table: MemberTable) -> None:
         self._peer_urls = {member.id: member.peer_urls for member in table.members}
@@ -473,7 +484,7 @@ class WalActor(Actor):
             last_index=storage.last_index,
             marked_index=storage.snapshot.index,
             bytes_since_mark=storage.bytes_since_mark,
-            checkpoint_floor=self._format.checkpoint_floor,
+            checkpoint_floor=max(self._format.checkpoint_floor, self._replacement.checkpoint_floor),
             segments=storage.segment_ends(),
             pause_seconds=self._pressure.pause_seconds,
             repair_index=self._repair.needed_index,

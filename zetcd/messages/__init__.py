@@ -19,6 +19,7 @@ Message routes (sender → receiver: messages)
     wal     → raft, snapshot  CheckpointMarked
     wal     → snapshot    LogSize
     snapshot → wal        CheckpointMark, CheckpointsKept
+    apply  ↔ snapshot ↔ wal  ReplaceFiles; FilesReplaced
     raft    → apply       StorageApply, LeaderQuery, LeaderInfo, LivenessQuery
     apply   → raft        ApplyState, Applied, Propose, LeaderResponse, LivenessResponse
     apply   → gateway     ApplyResults, ApplyReached

@@ -7,7 +7,7 @@ fetches (Raft §7). Snapshots are transferred over a separate connection so that
 
 from __future__ import annotations
 
-from zetcd.common.scalars import Index, NodeID, Revision
+from zetcd.common.scalars import Index, NodeID, Revision, Term
 from zetcd.messages.base import Message
 from zetcd.messages.raft import InstallSnapshot, SnapshotMetadata
 
@@ -23,8 +23,8 @@ class LogSize(Message, frozen=True, tag=220):
     marked_index: Index
     #: The number of bytes in the log after ``marked_index``.
     bytes_since_mark: int
-    #: During a downgrade, a checkpoint is required at or after this index, and all earlier checkpoints must be deleted.
-    #: The value is 0 if no downgrade is in progress.
+    #: A downgrade or `ReplaceFiles` requires a checkpoint at or after this index, and the deletion of all earlier ones.
+    #: Otherwise, the value is 0.
     checkpoint_floor: Index = 0
     #: The name and current write offset of each log segment.
     segments: tuple[tuple[str, int], ...] = ()
@@ -73,6 +73,21 @@ class LogRelease(Message, frozen=True, tag=236):
     """
 
     index: Index
+
+
+class ReplaceFiles(Message, frozen=True, tag=380):
+    """apply → snapshot → wal, repeated: requests that no checkpoint or log segment up to an applied entry remains."""
+
+    index: Index
+    term: Term
+
+
+class FilesReplaced(Message, frozen=True, tag=381):
+    """wal → snapshot → apply: confirms a `ReplaceFiles`."""
+
+    index: Index
+    #: The paths of what a repair, a recovery or an unfinished transfer has left. The snapshot actor adds them.
+    set_aside: tuple[str, ...] = ()
 
 
 class HistoryHold(Message, frozen=True, tag=214):

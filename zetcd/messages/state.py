@@ -65,18 +65,22 @@ class WalActorState(msgspec.Struct, frozen=True, tag="wal"):
 
 
 class EncryptionProgress(msgspec.Struct, frozen=True):
-    """Identifies the current encryption key and how much of the store has been encrypted with it."""
+    """Identifies the current encryption key and how much of the member's data has been encrypted with it."""
 
     #: The name of the current encryption key, or empty if new values are stored unencrypted.
     key: str = ""
     percent: int = 100
     #: The names of the members that are missing the encryption key.
     waits_for: tuple[str, ...] = ()
+    #: Whether the store is complete, and ``percent`` waits only for other files to be replaced.
+    is_replacing_files: bool = False
+    #: See `FilesReplaced.set_aside`.
+    set_aside: tuple[str, ...] = ()
 
     @property
     def is_done(self) -> bool:
         """Whether the store no longer depends on any previous encryption key."""
-        return self.percent == 100
+        return self.percent == 100 or self.is_replacing_files
 
 
 class ClusterRole(msgspec.Struct, frozen=True):

@@ -2,11 +2,13 @@
 
 from __future__ import annotations
 
-from zetcd.actors.actor import GATEWAY_ROLES, RAFT, WATCH
+from zetcd.actors.actor import GATEWAY_ROLES, RAFT, SNAPSHOT, WATCH
 from zetcd.actors.apply.leader_tasks import LeaderTasks
 from zetcd.actors.apply.members import Members
 from zetcd.actors.apply.pending_responses import PendingResponses
+from zetcd.actors.apply.proposer import Proposer
 from zetcd.actors.apply.standby import StandbyTasks
+from zetcd.actors.apply.store_encryption import StoreEncryption
 from zetcd.actors.parts import NEVER, Part, handlers, on, on_from, on_timed
 from zetcd.core.apply import Applier
 from zetcd.messages.digest import DigestQuery
@@ -20,6 +22,7 @@ from zetcd.messages.node import (
     RunningVersions,
     WatchInterest,
 )
+from zetcd.messages.snapshot import FilesReplaced
 from zetcd.messages.standby import HoldConfirmed, ReplicatorPresent
 from zetcd.runtime.mailbox import Address, Mailbox
 
@@ -91,6 +94,27 @@ def leases_part(duties: LeaderTasks) -> Part:
         neighbour_started=started,
         advance=duties.advance,
         wake_at=lambda: 0.0 if duties.queries.has_more else duties.propose_at,
+    )
+
+
+def old_files_part(
+    encryption: StoreEncryption | None, applier: Applier, proposer: Proposer, mailbox: Mailbox
+) -> Part:
+    """Return the part that has the checkpoints and the log replaced once the store uses a new key."""
+    if encryption is None:
+        return Part()
+    replace_at, old_files = encryption.replace_files_at, encryption.old_files
+
+    def advance(now: float) -> None:
+        if now >= replace_at():
+            request = old_files.request(applier.state, now)
+            if request.index == applier.state.consistent_index:
+                # An old checkpoint may have this index, and an idle cluster would never reach the next one.
+                proposer.propose_nothing()
+            mailbox.send(SNAPSHOT, request)
+
+    return Part(
+        handlers(on(FilesReplaced, old_files.replaced)), advance=advance, wake_at=replace_at
     )
 
 

@@ -5,10 +5,9 @@ from __future__ import annotations
 from zetcd.actors.actor import RAFT
 from zetcd.actors.apply.store_encryption import StoreEncryption
 from zetcd.config import Config
-from zetcd.messages.auth import AuthEnableRequest
+from zetcd.core.apply.encrypted_entries import has_secret
 from zetcd.messages.codec import encode
 from zetcd.messages.node import ActorRole, Origin, Proposal, ProposalBatch, Propose, Requirement
-from zetcd.messages.standby import ReplayRequest
 from zetcd.runtime.mailbox import Mailbox
 
 
@@ -25,6 +24,12 @@ class Proposer:
         )
         self._last_batch_id = 0
 
+    def propose_nothing(self) -> None:
+        """Propose an empty batch, which only advances the log."""
+        self._last_batch_id += 1
+        batch = ProposalBatch(self.origin, self._last_batch_id, (), is_internal=True)
+        self._mailbox.send(RAFT, Propose(self._last_batch_id, encode(batch)))
+
     def propose(self, request: Proposal, needs: Requirement | None = None) -> int:
         """Propose a single request, and return its batch id, or 0 if it was not sent.
 
@@ -37,7 +42,7 @@ class Proposer:
         data: bytes | None = encode(batch)
         # Encrypt only requests that contain secrets. The details that members publish must be readable even by a member
         # that does not have the key.
-        if self._encryption is not None and type(request) in (AuthEnableRequest, ReplayRequest):
+        if self._encryption is not None and has_secret(request):
             data = self._encryption.encode_for_log(encode(batch))
         is_sent = data is not None and self._mailbox.send(RAFT, Propose(self._last_batch_id, data))
         return self._last_batch_id if is_sent else 0

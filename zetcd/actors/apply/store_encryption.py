@@ -2,7 +2,8 @@
 
     key changes ──► all records re-encrypted in slices ──► store copied to a new file ──► old key no longer listed
 
-The store has to be copied to a new file because LMDB leaves old data behind in free pages.
+The store has to be copied to a new file because LMDB leaves old data behind in free pages. The checkpoints and the
+log follow (`zetcd.actors.apply.old_files`).
 
 Invariants
     - The store lists a key before encrypting anything with it. The key remains listed for as long as the file might
@@ -18,6 +19,7 @@ from typing import Final, cast
 
 import structlog
 
+from zetcd.actors.apply.old_files import OldFiles
 from zetcd.common.keys.agreement import KeySelection, select_keys
 from zetcd.common.keys.encryption import CLEAR, LOG, EncryptionKeys, key_name, key_of
 from zetcd.common.scalars import Index
@@ -34,6 +36,9 @@ from zetcd.errors import MissingEncryptionKey
 from zetcd.messages.node import MetricSample
 from zetcd.messages.raft import LogEntry
 from zetcd.messages.state import EncryptionProgress
+from zetcd.runtime.files.checkpoints import CheckpointFiles
+from zetcd.runtime.files.durable import OSFileSystem
+from zetcd.runtime.files.key_marker import KeyMarker
 from zetcd.runtime.lmdb.encoded_table import ENCRYPTED_TABLES, EncodedTable
 from zetcd.telemetry.metrics import sample
 
@@ -69,7 +74,11 @@ def encryption_of(
     """Return the `StoreEncryption` for a member's store, or None if the member has no keys."""
     if keys is None:
         return None
-    return StoreEncryption(backend, keys, clock, is_required=config.encryption_required)
+    files = CheckpointFiles(OSFileSystem(), config.snapshot_dir(), config.cluster_id())
+    with backend.read() as transaction:
+        is_new = not load_consistent_index(transaction) and not files.names()
+    old_files = OldFiles(KeyMarker(files.filesystem, files.directory), is_new=is_new)
+    return StoreEncryption(backend, keys, clock, old_files, is_required=config.encryption_required)
 
 
 class StoreEncryption:
@@ -80,6 +89,7 @@ class StoreEncryption:
         backend: Backend,
         keys: EncryptionKeys,
         clock: Callable[[], float],
+        old_files: OldFiles,
         *,
         is_required: bool = False,
     ) -> None:
@@ -90,7 +100,9 @@ class StoreEncryption:
         self._backend = backend
         self._keys = keys
         self._clock = clock
+        self.old_files = old_files
         self._is_required = is_required
+        self._is_caught_up = False
         self._log_keys = keys.copy()
         with backend.read() as transaction:
             noted = [each for each in load_encryption_keys(transaction) if each != CLEAR]
@@ -100,6 +112,8 @@ class StoreEncryption:
         #: the key.
         self.waits_for: tuple[str, ...] = ()
         self._has_key = False
+        #: Whether the store's file holds nothing but what the current key has encrypted.
+        self._is_store_complete = False
         #: The tables that still have to be re-encrypted, and the current position within the first one.
         self._tables: list[Table] = []
         self._next_key = b""
@@ -120,6 +134,7 @@ class StoreEncryption:
             is_caught_up=is_caught_up,
             is_required=self._is_required,
         )
+        self._is_caught_up = is_caught_up
         self._use(agreed.store_key)
         self._log_keys.use(agreed.log_key)
         lacking = agreed.members_without_key if is_caught_up else ()
@@ -139,7 +154,8 @@ class StoreEncryption:
             for entry in entries:
                 if key_id := key_of(entry.data):
                     self._use(key_id)
-                    return
+                    break
+        self.old_files.prepare_for(entries, self._clock())
 
     def encode_for_log(self, proposal: bytes) -> bytes | None:
         """Encode a proposal that contains a secret. Return None if it must not be written to the Raft log."""
@@ -161,6 +177,8 @@ class StoreEncryption:
         self._tables = [] if noted == (key_id,) else list(ENCRYPTED_TABLES)
         self._next_at = self._clock() if self._tables else float("inf")
         self.needs_new_file = self._is_replacing = False
+        self._is_store_complete = not self._tables
+        self.old_files.use_key(key_id, is_store_complete=not self._tables)
         self._log.info("using encryption key", key=self._name(), is_store_complete=not self._tables)
 
     def advance(self) -> None:
@@ -198,18 +216,19 @@ class StoreEncryption:
             return
         with self._backend.write() as transaction:
             keep_only_key(transaction, self._keys.current, load_consistent_index(transaction))
+        self._is_store_complete = True
         if self._keys.current == CLEAR:
             self._log.warning("the store is now unencrypted, as specified in the key file")
             return
-        self._log.info(
-            "everything in the store is encrypted",
-            key=self._name(),
-            note="older checkpoints and log segments are not re-encrypted and remain unchanged until they "
-            "are replaced",
-        )
+        self._log.info("everything in the store is encrypted", key=self._name())
 
     def wake_at(self) -> float:
         return self._next_at
+
+    def replace_files_at(self) -> float:
+        """Return when `OldFiles.request` is due. New files must not be able to receive old data."""
+        is_settled = self._is_caught_up and self.agreement.log_key == self._keys.current
+        return self.old_files.wake_at() if is_settled and self._is_store_complete else float("inf")
 
     def _name(self) -> str:
         return "none" if self._keys.current == CLEAR else key_name(self._keys.current)
@@ -219,9 +238,15 @@ class StoreEncryption:
         return sample("zetcd_encryption_members_without_key", len(self.waits_for))
 
     def progress(self) -> EncryptionProgress:
-        """Return the current encryption key and how much of the store has been encrypted with it."""
-        percent = 100
-        if self._tables or self.needs_new_file or self._is_replacing:
+        """Return the current encryption key and how much of the member's data has been encrypted with it."""
+        percent = 99 if self.old_files.may_exist else 100
+        if not self._is_store_complete:
             percent = min(99, 100 * self._done_count // max(1, self._total_count))
         key = "" if self._keys.current == CLEAR else self._name()
-        return EncryptionProgress(key, percent, tuple(self.waits_for))
+        return EncryptionProgress(
+            key,
+            percent,
+            self.waits_for,
+            is_replacing_files=self._is_store_complete and self.old_files.may_exist,
+            set_aside=self.old_files.set_aside,
+        )

@@ -412,7 +412,8 @@ class Checkpointer:
         )
         self._newest = info
         self._next_mark = 0.0
-        if self._kept_count(info) > 1 and not self._repair_index:
+        is_only_one = self._kept_count(info) == 1 or self._marked_index < self._floor
+        if not is_only_one and not self._repair_index:
             self._queue_mark(info)
         else:
             # Verify this checkpoint first. Once it is marked, the only other checkpoint or part of the log will be

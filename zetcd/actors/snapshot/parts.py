@@ -20,6 +20,8 @@ from zetcd.actors.snapshot.space_watch import SpaceMonitor
 from zetcd.actors.snapshot.store_view import StoreView
 from zetcd.actors.snapshot.transfer import SnapshotTransfer
 from zetcd.common.scalars import Revision
+from zetcd.config import Config
+from zetcd.core.checkpoint.checkpoint_format import INCOMING_PREFIX
 from zetcd.messages.cluster import AlarmRequest
 from zetcd.messages.damage import CheckpointNeeded
 from zetcd.messages.digest import DigestResult
@@ -34,12 +36,15 @@ from zetcd.messages.node import (
 )
 from zetcd.messages.snapshot import (
     CheckpointMarked,
+    FilesReplaced,
     HistoryHold,
     LogSize,
+    ReplaceFiles,
     SnapshotFetch,
     SnapshotFrame,
 )
 from zetcd.runtime.clock import Clock
+from zetcd.runtime.files.damaged_files import set_aside_in
 from zetcd.runtime.files.gradual_removal import GradualFileSystem
 from zetcd.runtime.files.write_behind import Sweep
 from zetcd.runtime.lmdb.file_names import TABLES_NAME
@@ -123,6 +128,22 @@ def checkpoint_part(checkpointer: Checkpointer, store: StoreView) -> Part:
         ),
         facts=checkpointer.facts,
         close=checkpointer.close,
+    )
+
+
+def old_files_part(config: Config, mailbox: Mailbox) -> Part:
+    """Return the actor part that relays `ReplaceFiles`, and adds the files that nothing replaces to the answer."""
+
+    def on_replaced(replaced: FilesReplaced) -> None:
+        paths = {
+            *set_aside_in(Path(config.data_dir)),
+            *set_aside_in(Path(config.wal_dir)),
+            *Path(config.snapshot_dir()).glob(f"{INCOMING_PREFIX}*"),
+        }
+        mailbox.send(APPLY, FilesReplaced(replaced.index, tuple(sorted(map(str, paths)))))
+
+    return Part(
+        handlers(on(ReplaceFiles, partial(mailbox.send, WAL)), on(FilesReplaced, on_replaced))
     )
 
 

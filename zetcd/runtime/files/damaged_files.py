@@ -92,6 +92,15 @@ def _newer_header(files: FileSystem, directory: str) -> tuple[bytes, str] | None
     return None
 
 
+def set_aside_in(parent: Path) -> list[Path]:
+    """Return the directories into which repairs and recoveries have moved the files of ``parent``."""
+    return [*_repairs_in(parent), *parent.glob(f"{BEFORE_RECOVERY_NAME}*")]
+
+
+def _repairs_in(parent: Path) -> list[Path]:
+    return sorted(each for each in (parent / DAMAGED_NAME).glob("*-*") if each.is_dir())
+
+
 def prune_damaged(parent: Path, now: float) -> list[Path]:
     """Clean up the damaged files under ``parent``.
 
@@ -100,7 +109,7 @@ def prune_damaged(parent: Path, now: float) -> list[Path]:
     Return the paths that were removed. ``now`` is a Unix timestamp in seconds. This function must not be called during
     a repair.
     """
-    kept = sorted(each for each in (parent / DAMAGED_NAME).glob("*-*") if each.is_dir())
+    kept = _repairs_in(parent)
     parts = groupby(kept, lambda each: each.name.partition("-")[0])
     newest = [each for _, repairs in parts for each in list(repairs)[-_RETAINED_REPAIRS:]]
     removed = []

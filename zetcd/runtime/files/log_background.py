@@ -300,6 +300,11 @@ class LogBackground:
         self._removals.put(name)
         self._remover = self._remover or self.tasks.start(self._run_removals)
 
+    @property
+    def is_removing(self) -> bool:
+        """Whether a segment that was passed to `remove` may still exist."""
+        return self._removals.unfinished_tasks > 0 or self._error is not None
+
     def _run_removals(self) -> None:
         while not self._is_closed:
             seconds = min(max(0.0, self._files.wake_at() - self._now()), 3600)

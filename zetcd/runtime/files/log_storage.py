@@ -168,6 +168,16 @@ class LogStorage:
         return len(self._segments)
 
     @property
+    def segment_numbers(self) -> list[int]:
+        """The segments' numbers in ascending order. The last one is the active segment."""
+        return list(self._segments)
+
+    @property
+    def is_deleting(self) -> bool:
+        """Whether a released segment may still be on disk."""
+        return self.background is not None and self.background.is_removing
+
+    @property
     def log_bytes(self) -> int:
         """The total size of all batches on disk, in bytes."""
         return sum(segment.end.offset for segment in self._segments.values())
@@ -500,6 +510,11 @@ class LogStorage:
                 self._sync_directory()
         except OSError as error:
             self._fail(error)
+
+    def index_to_release(self, number: int) -> Index:
+        """Return an index for which `release` deletes sealed segment ``number``."""
+        headers = [each.header for each in self._segments.values()]
+        return max([each.first_index - 1 for each in headers if each.number <= number + 1])
 
     def bytes_between(self, low: Index, high: Index) -> int:
         """Return the total size of the segments that `release` would delete for ``high`` but not for ``low``."""
