@@ -3,8 +3,8 @@
 This is the equivalent of templates/certificates.yaml for cases where Helm cannot access the cluster.
 
 Each certificate authority is created only once, and a certificate is reissued only when its specification changes. PLAN
-is the JSON output of the zetcd.certificatePlan template. The script has no dependencies beyond those in every zetcd
-image.
+is the JSON output of the zetcd.certificatePlan template. The chart can run the image of another release, so the
+script uses the libraries that every image has, and none of zetcd's internal modules.
 """
 
 import base64
