@@ -8,6 +8,7 @@ import subprocess
 import time
 import urllib.request
 from concurrent.futures import ThreadPoolExecutor
+from http.client import HTTPConnection
 from pathlib import Path
 
 import pytest
@@ -37,6 +38,13 @@ _STALL_SECONDS = 7
 def fetch(node, path):
     with urllib.request.urlopen(f"http://127.0.0.1:{node.client_port}{path}", timeout=30) as answer:
         return answer.read().decode()
+
+
+def open_web_socket(node):
+    with contextlib.closing(HTTPConnection("127.0.0.1", node.client_port, timeout=30)) as http:
+        headers = {"Connection": "Upgrade", "Upgrade": "websocket", "Sec-WebSocket-Version": "13"}
+        http.request("GET", "/v3/watch", headers=headers | {"Sec-WebSocket-Key": "A" * 22 + "=="})
+        assert http.getresponse().status == 101
 
 
 @contextlib.contextmanager
@@ -115,6 +123,7 @@ def test_serving_processes_access_no_file_on_any_disk(tmp_path):
         pids = [actors[f"{name}-0"] for name in _SERVING]
         with file_calls_of(pids, tmp_path / "calls") as calls, Watcher([node.endpoint]):
             (node.device.path / "cert.pem").touch()
+            open_web_socket(node)
             serve_through_stall([node], leased_key(cluster))
             with client_of(cluster) as client:
                 client.compact(client.put(b"load/key", b"value").header.revision)

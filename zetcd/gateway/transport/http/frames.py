@@ -6,11 +6,12 @@ Most members never serve a WebSocket, so this module is loaded for the first one
 from __future__ import annotations
 
 from collections.abc import Iterator
+from struct import pack
 from typing import Literal, NamedTuple
 
 from wsproto.connection import Connection, ConnectionState, ConnectionType
 from wsproto.events import BytesMessage, CloseConnection, Ping, Pong, TextMessage
-from wsproto.frame_protocol import CloseReason
+from wsproto.frame_protocol import CloseReason, Opcode
 
 
 class Received(NamedTuple):
@@ -32,6 +33,8 @@ class Frames:
 
     def __init__(self) -> None:
         self._machine = Connection(ConnectionType.SERVER)
+        #: Whether a message has been sent in part.
+        self._is_in_message = False
 
     def feed(self, data: bytes) -> Iterator[Received]:
         """Yield what the client has sent. The input may be split at any byte boundary."""
@@ -54,8 +57,18 @@ class Frames:
         return Received("close", code=event.code if has_code else CloseReason.NORMAL_CLOSURE)
 
     def text(self, text: bytes, *, is_final: bool = True) -> bytes:
-        """Return the frame for a message, or for a fragment that consists of whole characters."""
-        return self._machine.send(TextMessage(text.decode(), message_finished=is_final))
+        """Return the frame for a message or for its next fragment.
+
+        wsproto would copy the text six times, which triples the longest step of a large watch response.
+        """
+        opcode = Opcode.CONTINUATION if self._is_in_message else Opcode.TEXT
+        self._is_in_message = not is_final
+        first, size = is_final << 7 | opcode, len(text)
+        if size < 126:
+            return pack("BB", first, size) + text
+        if size < 1 << 16:
+            return pack(">BBH", first, 126, size) + text
+        return pack(">BBQ", first, 127, size) + text
 
     def pong(self, payload: bytes) -> bytes:
         return self._machine.send(Pong(payload))

@@ -2,10 +2,12 @@
 
 from __future__ import annotations
 
+import base64
 import json
 from collections.abc import Mapping
 
 import pytest
+from wsproto.connection import CLIENT, Connection
 
 from tests.unit.gateway.transport.http.browser import (
     BINARY_FRAME,
@@ -85,6 +87,21 @@ def test_a_watch() -> None:
     assert json.loads(text) == {"result": {"created": True, "watch_id": "7"}}
     (again,) = browser.say(masked(BINARY_FRAME, CREATE + b"\n"))
     assert isinstance(again, StreamMessage)
+
+
+@pytest.mark.parametrize(("size", "count"), [(1, 1), (200, 1), (100_000, 3), (100_000, 170)])
+def test_a_response_is_one_frame_unless_it_exceeds_16_mib(size: int, count: int) -> None:
+    browser, client, value = Browser(), Connection(CLIENT), b"x" * size
+    (opened,) = switched(browser)
+    response = pb.WatchResponse(events=[{"kv": {"value": value}}] * count)
+    browser.transport.send(opened.token, response.SerializeToString())
+    while browser.transport.has_output:
+        client.receive_data(b"".join(each.data for each in browser.transport.take_output()))
+    parts = list(client.events())
+    assert (len(parts) > 1) == (size * count > 16 << 20)
+    assert [each.message_finished for each in parts] == [False] * (len(parts) - 1) + [True]
+    events = json.loads("".join(each.data for each in parts))["result"]["events"]
+    assert [base64.b64decode(each["kv"]["value"]) for each in events] == [value] * count
 
 
 def test_a_browser_sends_its_token_as_a_subprotocol() -> None:
