@@ -85,6 +85,19 @@ def test_the_member_takes_the_port_only_after_etcd_has_left_it():
     assert layout.with_client_urls(in_front, before, "") == beside
 
 
+def test_comments_survive_taking_the_port_and_giving_it_back(tmp_path):
+    host, urls = Host.of(tmp_path), layout.layout_of(etcd(PUBLIC), 0)
+    first = {"max-txn-ops": 9, "client-transport-security": {"auto-tls": True}}
+    files.write_settings(host, layout.with_client_urls(first, urls, ""))
+    text = host.config_file.read_text().replace("= 9", "= 9  # mine") + "# last\n"
+    host.config_file.write_text(text)
+    for pass_to in ("127.0.0.1:12379", ""):
+        settings = files.read_settings(host)
+        files.write_settings(host, wanted := layout.with_client_urls(settings, urls, pass_to))
+        assert files.read_settings(host) == wanted
+        assert host.config_file.read_text().count("#") == text.count("#")
+
+
 @pytest.mark.parametrize(
     "line",
     [
