@@ -10,7 +10,6 @@ import asyncio
 import ssl
 import time
 from collections.abc import Sequence
-from functools import partial
 from typing import Final, NamedTuple
 
 from zetcd.common.name_lookup import format_address
@@ -32,6 +31,7 @@ from zetcd.runtime.tls.contexts import (
     server_side,
 )
 from zetcd.runtime.tls.renewal import renewals
+from zetcd.runtime.tls.revocation_lists import Revocations
 from zetcd.telemetry.rate_limited_log import RateLimitedLog
 
 _REJECTED: Final = "rejected connection on client endpoint"
@@ -126,7 +126,13 @@ class EtcdListeners:
                 return problem
             if listener.is_secure and time.time() > self._expires_at:
                 return "its certificate has expired"
+            if listener.is_secure and self._refuses_everybody():
+                return "its revocation list is damaged"
         return descriptor_problem()
+
+    def _refuses_everybody(self) -> bool:
+        assert self._tls is not None
+        return self._tls.policy.is_certificate_needed and self._tls.policy.revocations.refuses_all
 
     async def open(self) -> None:
         """Open the monitoring listeners, and also the client listeners if the gateway is serving clients."""
@@ -160,8 +166,7 @@ class EtcdListeners:
         """Check the certificate files periodically, and reopen the listeners when the files change."""
         if self._tls is None:
             return
-        read = partial(_read_certificates, self._config)
-        async for certificates in renewals(self._files, read):
+        async for certificates in renewals(self._files, self._reread):
             self._use(certificates)
             old = [*self._server.release_listeners(), *self._http.release_listeners()]
             await self.open()
@@ -169,9 +174,13 @@ class EtcdListeners:
                 listener.close()
             await self._close_revoked(certificates.grpc.policy)
 
+    def _reread(self) -> _Certificates:
+        assert self._tls is not None
+        return _read_certificates(self._config, self._tls.policy.revocations)
+
     async def _close_revoked(self, admission: CertificatePolicy) -> None:
         """Close any open connections whose certificates have been revoked."""
-        if not admission.revoked:
+        if not admission.revocations.serials:
             return
         for connection in (*self._server.sockets(), *self._http.sockets()):
             tls = None if connection.is_closing() else connection.get_extra_info("ssl_object")
@@ -198,13 +207,14 @@ def _user_of(connection: asyncio.Transport) -> str:
     return common_name(certificate) if certificate else ""
 
 
-def _read_certificates(config: Config) -> _Certificates:
+def _read_certificates(config: Config, earlier: Revocations | None = None) -> _Certificates:
     """Load the TLS settings for the gRPC and HTTP listeners. Raises the same errors as `server_side`."""
     security = config.client_transport_security
+    grpc = server_side(config, security, earlier=earlier)
     return _Certificates(
-        server_side(config, security),
-        server_side(config, security, HTTP_PROTOCOLS),
-        certificate_files(security, "client"),
+        grpc,
+        server_side(config, security, HTTP_PROTOCOLS, earlier),
+        certificate_files(security, "client", has_damaged_list=grpc.policy.revocations.is_damaged),
         expiry_of(security),
     )
 

@@ -188,11 +188,16 @@ def check(config_file: Path, *, show: bool) -> None:
     """Validate CONFIG_FILE and report all problems found."""
     from zetcd.config.warnings import config_warnings  # noqa: PLC0415
     from zetcd.runtime.files.unlisted import unlisted_problems  # noqa: PLC0415
+    from zetcd.runtime.tls.certificates import check_revocation_lists  # noqa: PLC0415
 
     found = _load(config_file, {})
     if problems := unlisted_problems(found):
         _refuse(ConfigError(problems=problems, source=str(config_file)))
-    for each in (*config_warnings(found), *_ignored_variables(found)):
+    try:
+        damaged = check_revocation_lists(found)
+    except ConfigError as error:
+        _refuse(error)
+    for each in (*config_warnings(found), *damaged, *_ignored_variables(found)):
         click.echo(f"warning: {each}", err=True)
     click.echo(found.to_toml(is_whole=True) if show else f"{config_file}: no problems found")
 

@@ -196,6 +196,8 @@ class NodeCondition(Message, frozen=True, tag=253):
 
     #: An IP address that the member advertises but its machine does not have. It is checked only without a leader.
     lost_address: str = ""
+    #: The listeners, ``client`` or ``peer``, whose ``client-crl-file`` is damaged.
+    damaged_revocation_lists: tuple[str, ...] = ()
 
 
 class DowngradeProgress(Message, frozen=True, tag=199):

@@ -174,6 +174,8 @@ class CertificateFile(msgspec.Struct, frozen=True):
     chain: Chain | None = None
     #: When the member's own certificate becomes valid, as a Unix time in seconds, or 0 if this is a CA file.
     begins: float = 0.0
+    #: Whether the listener's ``client-crl-file`` is damaged.
+    has_damaged_list: bool = False
 
     @property
     def use(self) -> str:

@@ -190,6 +190,9 @@ class NodeHealth:
             if fsyncs >= _FSYNCS_MIN
             else 0,
             certificates=tuple(sorted(certificates.items())),
+            damaged_revocation_lists=tuple(
+                sorted({each.listener for each in states.certificates if each.has_damaged_list})
+            ),
             restarts=tuple(
                 (name, int(each.growth)) for name, each in self._restarts.items() if each.growth
             ),

@@ -18,13 +18,16 @@ from tests.certificates import shake_hands
 from zetcd.config import Config, TransportSecurity
 from zetcd.runtime.tls.certificate_files import summaries
 from zetcd.runtime.tls.contexts import CertificatePolicy, common_name, server_side
+from zetcd.runtime.tls.revocation_lists import Revocations
 
 #: Ed25519 signatures are deterministic, so a given seed always produces the same input.
 KEY = Ed25519PrivateKey.from_private_bytes(b"k" * 32)
 KEY_PEM = KEY.private_bytes(
     serialization.Encoding.PEM, serialization.PrivateFormat.PKCS8, serialization.NoEncryption()
 ).decode()
-ADMISSION = CertificatePolicy(True, ("client",), ("127.0.0.1", "a.example"), frozenset({1}))
+ADMISSION = CertificatePolicy(
+    True, ("client",), ("127.0.0.1", "a.example"), Revocations(frozenset({1}))
+)
 
 
 def issued(subject, *extensions):

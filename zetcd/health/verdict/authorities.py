@@ -1,4 +1,4 @@
-"""Detects when a member's certificate is no longer signed by the authority that its clients or peers trust.
+"""Detects damaged revocation lists, and certificates that are no longer signed by the authority that others trust.
 
 During a planned CA rotation, the ``trusted-ca-file`` temporarily lists both the old and the new authority.
 """
@@ -50,3 +50,18 @@ def authority_findings(roster: Roster) -> Iterator[Finding]:
         yield Finding(
             codes.CERTIFICATE_AUTHORITY_CHANGED, Severity.WARNING, text, steps, (member.id,)
         )
+
+
+def revocation_findings(roster: Roster) -> Iterator[Finding]:
+    """Yield a warning for each damaged ``client-crl-file``."""
+    for member in roster.members:
+        report = roster.reports.get(member.id)
+        for listener in report.condition.damaged_revocation_lists if report else ():
+            text = (
+                f"The client-crl-file in [{printable(listener)}-transport-security] on {label(member)} is damaged, "
+                "so the member may miss new revocations. After a start with this file, it refuses all certificates."
+            )
+            step = Step("Replace the file with an intact copy. The member needs no restart.")
+            yield Finding(
+                codes.REVOCATION_LIST_DAMAGED, Severity.WARNING, text, (step,), (member.id,)
+            )

@@ -10,7 +10,7 @@ from zetcd.health.quota.findings import space_findings
 from zetcd.health.replacement import refusal_to_replace
 from zetcd.health.serving import Requirement
 from zetcd.health.verdict import Finding, MemberHealth, MemberState, Severity, Step, codes
-from zetcd.health.verdict.authorities import authority_findings
+from zetcd.health.verdict.authorities import authority_findings, revocation_findings
 from zetcd.health.verdict.counterpart import conflict_findings
 from zetcd.health.verdict.disasters import (
     address_step,
@@ -72,6 +72,7 @@ def findings_of(roster: Roster, now: float) -> tuple[Finding, ...]:
         *_restarts(roster),
         *_certificates(roster, now),
         *authority_findings(roster),
+        *revocation_findings(roster),
         *_versions(roster),
         *downgrade_findings(roster),
     ]

@@ -64,7 +64,9 @@ def summaries(content: bytes) -> list[CertificateSummary]:
     return found
 
 
-def certificate_files(security: TransportSecurity, listener: str) -> tuple[CertificateFile, ...]:
+def certificate_files(
+    security: TransportSecurity, listener: str, *, has_damaged_list: bool = False
+) -> tuple[CertificateFile, ...]:
     """Describe each configured certificate file.
 
     If several certificates have the same subject, the latest of their expiry times is used.
@@ -81,6 +83,7 @@ def certificate_files(security: TransportSecurity, listener: str) -> tuple[Certi
             begins=0.0
             if setting == "trusted-ca-file"
             else found[0].certificate.not_valid_before_utc.timestamp(),
+            has_damaged_list=has_damaged_list,
         )
         for setting, found in files.items()
     )

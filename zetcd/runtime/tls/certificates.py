@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 from collections.abc import Sequence
+from contextlib import suppress
 from dataclasses import replace
 from pathlib import Path
 from typing import Final
@@ -11,9 +12,12 @@ from urllib.parse import urlsplit
 import structlog
 
 from zetcd.config import Config, TransportSecurity
+from zetcd.config.rules import format_value
 from zetcd.config.urls import is_secure, is_unix_socket
+from zetcd.errors import ConfigError, Problem
 from zetcd.runtime.tls.certificate_files import warn_of_weak_keys
 from zetcd.runtime.tls.contexts import check_files, files_of
+from zetcd.runtime.tls.revocation_lists import read_revocations
 
 #: The message that etcd logs when it ignores auto-TLS because certificates are configured.
 _IGNORED: Final = "ignoring {} auto TLS since certs given"
@@ -25,17 +29,39 @@ def with_certificates(config: Config) -> Config:
     Raises:
         ConfigError: a TLS file is unreadable or invalid.
     """
+    for each in check_revocation_lists(config):
+        structlog.get_logger().warning(str(each))
     return _with_peer_certificates(_with_client_certificates(config))
+
+
+def check_revocation_lists(config: Config) -> list[Problem]:
+    """Return a warning if the clients' revocation list is damaged. A member can still vote with it.
+
+    Raises:
+        ConfigError: the peers' list is damaged.
+    """
+    if problems := _damage("peer", config.peer_transport_security):
+        raise ConfigError(problems=problems)
+    return _damage("client", config.client_transport_security)
+
+
+def _damage(whose: str, security: TransportSecurity) -> list[Problem]:
+    path = security.client_crl_file
+    # An unreadable file is reported by `check_files`, if a listener uses it.
+    with suppress(OSError):
+        if read_revocations(path).is_damaged:
+            key = f"{whose}-transport-security.client-crl-file"
+            why = (
+                f"has a damaged revocation list or none, so no {whose} certificate can be accepted"
+            )
+            mend = "replace the file with an intact copy, or remove the setting to revoke nothing"
+            return [Problem(key, format_value(path), why, mend)]
+    return []
 
 
 def _with_client_certificates(config: Config) -> Config:
     security = config.client_transport_security
-    urls = (
-        *config.listen_client_urls,
-        *config.listen_client_http_urls,
-        *config.standby.listen_urls,
-        *config.listen_metrics_urls,
-    )
+    urls = (*config.etcd_api_urls(), *config.listen_metrics_urls)
     secure = list(filter(is_secure, urls))
     log = structlog.get_logger()
     # Do not warn about the metrics URLs, since they expose no key-value data. Health probes and Prometheus usually have

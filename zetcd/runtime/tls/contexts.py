@@ -35,7 +35,8 @@ from zetcd.runtime.tls.openssl import (
     choose_issuers_by_signature,
     key_usages,
 )
-from zetcd.runtime.tls.unusable_files import UnusableFile, file_errors, revoked_serials
+from zetcd.runtime.tls.revocation_lists import Revocations, read_revocations
+from zetcd.runtime.tls.unusable_files import UnusableFile, file_errors
 
 _VERSIONS: Final = {"TLS1.2": ssl.TLSVersion.TLSv1_2, "TLS1.3": ssl.TLSVersion.TLSv1_3}
 #: ALPN protocols, in order of preference. HTTP/2 comes first because some gRPC clients offer both, and non-gRPC
@@ -57,8 +58,7 @@ class CertificatePolicy:
     is_certificate_needed: bool
     allowed_cn: tuple[str, ...]
     allowed_hostname: tuple[str, ...]
-    #: Serial numbers of revoked certificates.
-    revoked: frozenset[int]
+    revocations: Revocations
 
     def refusal_of(self, connection: ssl.SSLObject) -> str:
         """Return the reason for rejecting a connection, or an empty string if it is accepted."""
@@ -72,14 +72,19 @@ class CertificatePolicy:
 
     def is_revoked(self, connection: ssl.SSLObject) -> bool:
         """Return whether the peer sent a certificate that has been revoked or cannot be checked for revocation."""
+        if self.revocations.refuses_all:
+            return connection.getpeercert(binary_form=True) is not None
+        revoked = self.revocations.serials
         try:
-            return bool(self.revoked and self.revoked & presented_serials(connection))
+            return bool(revoked and revoked & presented_serials(connection))
         except (ValueError, ssl.SSLError):
             return True
 
     def _refusal_of_chain(self, connection: ssl.SSLObject) -> str:
         certificate = cast(PeerCertificate | None, connection.getpeercert())
         if certificate:
+            if self.revocations.refuses_all:
+                return "client-crl-file is damaged, so any certificate may be revoked; replace the file"
             if self.is_revoked(connection):
                 return "the client certificate or a CA certificate in its chain has been revoked"
             misuse = key_usage_refusal(connection)
@@ -91,7 +96,7 @@ class CertificatePolicy:
         """Return the reason for rejecting a certificate, or an empty string if it is accepted."""
         if not certificate:
             return "no certificate" if self.is_certificate_needed else ""
-        if int(str(certificate.get("serialNumber", "0")), 16) in self.revoked:
+        if int(str(certificate.get("serialNumber", "0")), 16) in self.revocations.serials:
             return "the certificate has been revoked"
         names = _common_names(certificate)
         if self.allowed_cn and not set(names) & set(self.allowed_cn):
@@ -112,9 +117,12 @@ class ServerSide:
 
 
 def server_side(
-    config: Config, security: TransportSecurity, protocols: Iterable[str] = CLIENT_PROTOCOLS
+    config: Config,
+    security: TransportSecurity,
+    protocols: Iterable[str] = CLIENT_PROTOCOLS,
+    earlier: Revocations | None = None,
 ) -> ServerSide:
-    """Return the TLS context and admission rules for a listener.
+    """Return the TLS context and admission rules for a listener. On a reload, pass the ``earlier`` revocations.
 
     Raises:
         OSError: a file is unreadable or invalid (`UnusableFile`), or OpenSSL rejected the configuration
@@ -129,7 +137,7 @@ def server_side(
     context.num_tickets = 0
     # `Handshake` ensures that a rejected client receives the TLS alert and that its address can be logged.
     context.sslobject_class = Handshake
-    admission = certificate_policy(security)
+    admission = certificate_policy(security, earlier)
     if admission.is_certificate_needed:
         context.verify_mode = ssl.CERT_REQUIRED
         if security.trusted_ca_file:
@@ -137,15 +145,17 @@ def server_side(
     return ServerSide(context, admission)
 
 
-def certificate_policy(security: TransportSecurity) -> CertificatePolicy:
+def certificate_policy(
+    security: TransportSecurity, earlier: Revocations | None = None
+) -> CertificatePolicy:
     """Return the rules for accepting client certificates. Raise the same errors as `server_side`."""
     with file_errors(security, "client_crl_file"):
-        revoked = revoked_serials(security.client_crl_file)
+        revocations = read_revocations(security.client_crl_file).after(earlier)
     return CertificatePolicy(
         security.requires_certificates,
         security.allowed_cn,
         security.allowed_hostname,
-        revoked,
+        revocations,
     )
 
 

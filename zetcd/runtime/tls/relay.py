@@ -64,6 +64,7 @@ from zetcd.runtime.tls.peer_connector import (
 )
 from zetcd.runtime.tls.peer_hosts import PROTOCOL, PeerHosts, own_hosts
 from zetcd.runtime.tls.renewal import renewals
+from zetcd.runtime.tls.revocation_lists import Revocations
 from zetcd.telemetry.rate_limited_log import RateLimitedLog
 
 #: How long to wait for a local actor's SOCKS5 request. It normally arrives immediately.
@@ -90,20 +91,20 @@ class _Credentials:
     files: tuple[CertificateFile, ...]
 
 
-def _read_credentials(config: Config) -> _Credentials:
+def _read_credentials(config: Config, earlier: Revocations | None = None) -> _Credentials:
     """Load the certificate files. Raise the same errors as `server_side`."""
     security = config.peer_transport_security
     server = None
     if any(map(is_secure, config.listen_peer_urls)):
         protocols = [PROTOCOL, *(channel.protocol for channel in SECURE_CHANNELS)]
-        server = server_side(config, security, protocols)
+        server = server_side(config, security, protocols, earlier)
     offers = {channel: [channel.protocol] for channel in SECURE_CHANNELS}
     if own_hosts(config):
         offers[Channel.RAFT].insert(0, PROTOCOL)
     clients = {channel: client_side(config, security, offer) for channel, offer in offers.items()}
-    return _Credentials(
-        server, clients, certificate_policy(security), certificate_files(security, "peer")
-    )
+    policy = server.policy if server else certificate_policy(security, earlier)
+    files = certificate_files(security, "peer", has_damaged_list=policy.revocations.is_damaged)
+    return _Credentials(server, clients, policy, files)
 
 
 class PeerRelay:
@@ -224,8 +225,11 @@ class PeerRelay:
         now = asyncio.get_running_loop().time()
         self._warnings.warn(event, error, now, fields.get("peer", ""), **fields)
 
+    def _reread(self) -> _Credentials:
+        return _read_credentials(self._config, self._credentials.policy.revocations)
+
     async def _renew_forever(self) -> None:
-        async for credentials in renewals(self._files, lambda: _read_credentials(self._config)):
+        async for credentials in renewals(self._files, self._reread):
             self._credentials = credentials
             for end in (*self._inbound, *self._outbound):
                 self._close_if_revoked(end.transport)

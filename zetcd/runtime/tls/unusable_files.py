@@ -5,8 +5,6 @@ This is necessary because OpenSSL's error messages do not include the file name.
 
 from __future__ import annotations
 
-import logging
-import re
 from collections.abc import Callable, Iterator
 from contextlib import contextmanager
 from pathlib import Path
@@ -26,12 +24,6 @@ _WEAKNESSES: Final = {
 }
 _REISSUE: Final = (
     "reissue the certificate using SHA-256 and either an EC key or an RSA key of at least 2048 bits"
-)
-#: Matches a PEM list, even if it is cut off, or the tag and length that begin a DER list and never occur in text.
-_LIST: Final = re.compile(
-    rb"-----BEGIN X509 CRL.*?(?:-----END X509 CRL-----|(?=-----BEGIN|0[\x81-\x84])|\Z)"
-    rb"|0(\x81.|\x82..|\x83...|\x84....)",
-    re.DOTALL,
 )
 
 
@@ -82,46 +74,6 @@ def file_errors(security: TransportSecurity, *attributes: str) -> Iterator[None]
         raise UnusableFile(key, path, why, "fix or replace the files") from error
 
 
-def revoked_serials(path: str) -> frozenset[int]:
-    """Return the serial numbers on all revocation lists in a PEM or DER file, or none if no path is given.
-
-    Raises:
-        OSError, ValueError: the file is unreadable, or its first revocation list is missing or damaged.
-    """
-    if not path:
-        return frozenset()
-    content = Path(path).read_bytes()
-    serials = _first_list(content)
-    position = 0
-    is_damaged = False
-    while found := _LIST.search(content, position):
-        position = found.end()
-        end = position + (int.from_bytes(found[1][1:]) if found[1] else 0)
-        try:
-            serials |= _first_list(content[found.start() : end])
-            position = end
-        except ValueError:
-            is_damaged = True
-    if is_damaged:
-        # Releases up to 0.8.0 start with such a file, so an error would stop a member after an upgrade.
-        logging.getLogger(__name__).warning(
-            "client-crl-file %s contains a damaged revocation list, which revokes nothing; replace the file",
-            path,
-        )
-    return frozenset(serials)
-
-
-def _first_list(content: bytes) -> set[int]:
-    from cryptography import x509  # noqa: PLC0415 - only members with certificates load it
-
-    is_pem = content.lstrip().startswith(b"-----")
-    read = x509.load_pem_x509_crl if is_pem else x509.load_der_x509_crl
-    try:
-        return {each.serial_number for each in read(content)}
-    except x509.InvalidVersion as error:
-        raise ValueError(str(error)) from error
-
-
 def _fault(key: str, path: str) -> _Fault | None:
     """Check a single file in isolation, and return the problem found, if any."""
     from cryptography import exceptions, x509  # noqa: PLC0415 - only members with certificates load it
@@ -132,7 +84,7 @@ def _fault(key: str, path: str) -> _Fault | None:
         return _Fault(f"cannot be read: {error.strerror or error}", advice_for(error))
     what, read = _KINDS.get(key, _CERTIFICATES)
     try:
-        read(content, path)
+        read(content)
     except TypeError:
         return _Fault(
             "the private key is password-protected", "remove the password with: openssl pkey"
@@ -142,28 +94,21 @@ def _fault(key: str, path: str) -> _Fault | None:
     return None
 
 
-def _read_certificates(content: bytes, _path: str) -> object:
+def _read_certificates(content: bytes) -> object:
     from cryptography import x509  # noqa: PLC0415
 
     return x509.load_pem_x509_certificates(content)
 
 
-def _read_key(content: bytes, _path: str) -> object:
+def _read_key(content: bytes) -> object:
     from cryptography.hazmat.primitives import serialization  # noqa: PLC0415
 
     return serialization.load_pem_private_key(content, None)
 
 
-_Read = Callable[[bytes, str], object]
+_Read = Callable[[bytes], object]
 _CERTIFICATES: Final[tuple[str, _Read]] = ("PEM-encoded certificate", _read_certificates)
 _KEY: Final[tuple[str, _Read]] = ("PEM-encoded private key", _read_key)
 #: Maps each setting to a description of the expected file contents and a function that parses them. Settings that are
 #: not listed refer to certificate files.
-_KINDS: Final = {
-    "key-file": _KEY,
-    "client-key-file": _KEY,
-    "client-crl-file": (
-        "certificate revocation list",
-        lambda _, path: revoked_serials(path),
-    ),
-}
+_KINDS: Final = {"key-file": _KEY, "client-key-file": _KEY}

@@ -26,6 +26,7 @@ from zetcd.runtime.tls.contexts import (
     is_for_host,
     server_side,
 )
+from zetcd.runtime.tls.revocation_lists import Revocations
 
 
 @pytest.fixture(name="authority", scope="module")
@@ -199,7 +200,7 @@ CERTIFICATE: PeerCertificate = {
     "subjectAltName": (("DNS", "*.example.com"), ("DNS", "host"), ("IP Address", "10.0.0.1")),
     "serialNumber": "11",
 }
-EVERYBODY = CertificatePolicy(True, (), (), frozenset())
+EVERYBODY = CertificatePolicy(True, (), (), Revocations())
 
 
 @pytest.mark.parametrize(
@@ -209,11 +210,11 @@ EVERYBODY = CertificatePolicy(True, (), (), frozenset())
         (EVERYBODY, None, "no certificate"),
         (dataclasses.replace(EVERYBODY, is_certificate_needed=False), None, ""),
         (
-            dataclasses.replace(EVERYBODY, revoked=frozenset({0x11})),
+            dataclasses.replace(EVERYBODY, revocations=Revocations(frozenset({0x11}))),
             CERTIFICATE,
             "has been revoked",
         ),
-        (dataclasses.replace(EVERYBODY, revoked=frozenset({11})), CERTIFICATE, ""),
+        (dataclasses.replace(EVERYBODY, revocations=Revocations(frozenset({11}))), CERTIFICATE, ""),
         (dataclasses.replace(EVERYBODY, allowed_cn=("alice",)), CERTIFICATE, ""),
         (dataclasses.replace(EVERYBODY, allowed_cn=("bob",)), CERTIFICATE, "common name"),
         (dataclasses.replace(EVERYBODY, allowed_hostname=("x", "host")), CERTIFICATE, ""),
