@@ -71,6 +71,10 @@ class GatewayOptions:
     free_bytes: int = 0
     #: The memory for watch responses that clients have not read yet, or 0 if the member has plenty.
     watch_budget_bytes: int = 0
+    #: Whether any of the member's etcd API URLs requires a client certificate.
+    requires_certificates: bool = False
+    #: Whether every call that reaches this gateway has come with a verified client certificate.
+    admits_only_certificates: bool = False
 
     @property
     def origin(self) -> Origin:

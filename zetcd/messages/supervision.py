@@ -61,6 +61,7 @@ class OverviewQuery(Message, frozen=True, tag=237):
     since: int = 0
     needs_user: bool = False
     moment: tuple[int, int, int] | None = None  # The `StoreMoment` as of ``since``.
+    hides_addresses: bool = False
 
 
 class OverviewResult(Message, frozen=True, tag=238):

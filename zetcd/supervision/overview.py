@@ -19,6 +19,7 @@ from zetcd.health import Verdict
 from zetcd.health.overview import ArchiveStatus, MemberDetails, Overview, ProcessInfo, StoreMoment
 from zetcd.health.overview.events import Events
 from zetcd.health.overview.timeline import POINT_SECONDS, Sample, Timeline, Total, with_metrics
+from zetcd.health.verdict.redaction import without_addresses
 from zetcd.messages.health import ClusterView
 from zetcd.messages.node import MetricSample, OverviewQuery, OverviewResult
 from zetcd.messages.state import ActorStates
@@ -88,6 +89,8 @@ class NodeOverview:
     def respond(self, query: OverviewQuery, verdict: Verdict, now: float) -> OverviewResult:
         """Build the response to a gateway's overview query."""
         wall = int(time.time())
+        if query.hides_addresses:
+            verdict = without_addresses(verdict)
         overview = Overview(time=wall, verdict=verdict, needs_user=True)
         if not query.needs_user:
             self._requested_at = now

@@ -32,6 +32,7 @@ from tests.integration.etcd_api.auth_ways import (
     Way,
     Who,
 )
+from tests.waiting import wait_until
 from zetcd.client import Client, ClientOptions
 from zetcd.client.options import TlsOptions
 from zetcd.common.keys.curve import write_keys
@@ -156,3 +157,27 @@ def test_the_console_logs_in_beside_a_certificate_and_never_by_it(scene: Scene) 
     assert ask("kv/range", '{"key": "Zm9v"}')[1]["message"] == NOT_LOGGED_IN[1]
     token = ask("auth/authenticate", '{"name": "al", "password": "al"}')[1]["token"]
     assert ask("kv/range", '{"key": "Zm9v"}', Authorization=token)[0] == 200
+
+
+def test_addresses_need_a_token_or_a_certificate(scene: Scene) -> None:
+    way = scene.way(Json)
+    token = way.log_in("al").token
+
+    def ask(who: Who, path: str, method: str = "GET") -> str:
+        with way.connect(who) as connection:
+            headers = {"Authorization": who.token} if who.token else {}
+            connection.request(method, path, headers=headers)
+            return connection.getresponse().read().decode()
+
+    wait_until(lambda: "peer_urls" in ask(Who(), "/health/cluster"), "the member has a verdict")
+    known = (Who(token=token), Who(certificate="stranger"))
+    for who in (Who(), Who(token="x.1"), *known):
+        assert scene.node.name in (verdict := ask(who, "/health/cluster"))
+        assert ("127.0.0.1" in verdict) == (who in known)
+        assert (len(json.loads(ask(who, "/debug/vars"))["cmdline"]) > 1) == (who in known)
+    for who in (Who(), known[0]):
+        overview = json.loads(json.loads(ask(who, "/v3/zetcd/overview", "POST"))["overview"])
+        assert bool(overview["verdict"]["members"][0]["peer_urls"]) == (who in known)
+        options = ClientOptions(token=who.token)
+        with Client(f"http://127.0.0.1:{way.ports.plain}", options=options, timeout=60) as client:
+            assert bool(client.health().members[0].peer_urls) == (who in known)

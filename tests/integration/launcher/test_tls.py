@@ -183,6 +183,73 @@ def test_the_certificates_in_use_and_their_expiry_are_metrics(secured: Secured) 
         assert listed == [digest]
 
 
+def verdict_at(metrics_url: str) -> dict:
+    try:
+        with urllib.request.urlopen(f"{metrics_url}/health/cluster", timeout=10) as response:
+            return json.load(response)
+    except urllib.error.HTTPError as error:
+        with error:
+            return json.load(error)
+
+
+def test_only_the_port_that_checks_certificates_shows_addresses(secured: Secured) -> None:
+    wait_until(lambda: verdict_at(secured.metrics_url)["members"], "the member has a verdict")
+    assert "127.0.0.1" not in str(verdict_at(secured.metrics_url))
+    context, issued = (
+        client_context(secured.authority.file),
+        secured.authority.issue("nameless", subject="O=a"),
+    )
+    context.load_cert_chain(issued.certificate, issued.key)
+    with urllib.request.urlopen(
+        f"https://{secured.target}/health/cluster", context=context
+    ) as response:
+        assert json.load(response)["members"][0]["peer_urls"]
+
+
+def test_a_damaged_revocation_list_readmits_nobody(tmp_path: Path) -> None:
+    authority, file = Authority(tmp_path / "authority"), tmp_path / "lists"
+    server = authority.issue("server", addresses=("127.0.0.1",))
+    good, old, new = map(authority.issue, ("good", "old", "new"))
+    olds, news = (authority.revoke(file, each.serial).read_bytes() for each in (old, new))
+    metrics = f"http://127.0.0.1:{free_ports(1)[0]}"
+    (arguments,), (url,) = cluster_arguments("https", size=1)
+    arguments += [f"--cert-file={server.certificate}", f"--key-file={server.key}"]
+    arguments += [f"--trusted-ca-file={authority.file}", f"--client-crl-file={file}"]
+    arguments += [f"--listen-metrics-urls={metrics}"]
+
+    def admitted() -> list[Issued]:
+        found = []
+        for each in (good, old, new):
+            context = client_context(authority.file)
+            context.load_cert_chain(each.certificate, each.key)
+            with (
+                contextlib.suppress(OSError),
+                urllib.request.urlopen(f"{url}/version", context=context),
+            ):
+                found.append(each)
+        return found
+
+    def wait_for_finding(*, is_raised: bool) -> None:
+        wait_until(
+            lambda: ("revocation-list-damaged" in str(verdict_at(metrics))) == is_raised,
+            "the verdict follows the file",
+        )
+
+    file.write_bytes(news + olds[:-80])
+    with Member(tmp_path / "member", arguments) as member:
+        member.wait_for(READY)
+        wait_for_finding(is_raised=True)
+        wait_until(lambda: verdict_at(metrics)["leader"], "the member votes")
+        assert admitted() == []
+        file.write_bytes(olds)
+        wait_for_finding(is_raised=False)
+        assert admitted() == [good, new]
+        (tmp_path / "next").write_bytes(news + olds[:-80])
+        (tmp_path / "next").replace(file)
+        wait_for_finding(is_raised=True)
+        assert admitted() == [good]
+
+
 def test_revoking_a_certificate_closes_its_open_connections(secured: Secured) -> None:
     issued = secured.authority.issue("stolen")
     with client_of(secured.target, secured.authority.file, issued) as client:

@@ -37,6 +37,7 @@ from zetcd.actors.slow_request_log import SlowRequestLog, slow_request_seconds
 from zetcd.actors.state_text import facts_of
 from zetcd.common.keys.encryption import read_keys
 from zetcd.config import Config
+from zetcd.config.urls import is_secure
 from zetcd.core.membership import is_started
 from zetcd.core.watch.budget import LEVELS, budget_bytes
 from zetcd.errors import NotCapable
@@ -57,6 +58,7 @@ from zetcd.messages.damage import Repairing
 from zetcd.messages.health import WriteFailure
 from zetcd.messages.node import (
     ActorGone,
+    ActorRole,
     ApplyBusy,
     ApplyReached,
     ApplyResults,
@@ -233,6 +235,10 @@ def gateway_options(
         password_length_min=config.password_length_min,
         defects=logged_defects(),
         watch_budget_bytes=budget_bytes(memory_bytes, gateways_count),
+        requires_certificates=config.requires_client_certificates(),
+        admits_only_certificates=address.role is not ActorRole.GATEWAY
+        and config.requires_client_certificates()
+        and all(map(is_secure, config.etcd_api_urls())),
     )
 
 

@@ -47,9 +47,9 @@ class ProcessInfo(NamedTuple):
     command_line: tuple[str, ...]
 
 
-def this_process() -> ProcessInfo:
-    """Describe the current process."""
-    return ProcessInfo(os.getpid(), tuple(sys.orig_argv))
+def this_process(*, hides_addresses: bool = False) -> ProcessInfo:
+    """Describe the current process. Its arguments can list every member's address."""
+    return ProcessInfo(os.getpid(), tuple(sys.orig_argv[:1] if hides_addresses else sys.orig_argv))
 
 
 def _sum(samples: Iterable[MetricSample], name: str) -> int:

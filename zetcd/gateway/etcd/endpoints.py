@@ -7,6 +7,7 @@ that read from the store are generators. Each yields a read request and then rec
 from __future__ import annotations
 
 from collections.abc import Callable, Generator, Mapping
+from functools import partial
 from typing import Final, cast
 
 import msgspec
@@ -14,7 +15,7 @@ import msgspec
 from zetcd.common.version import CLUSTER_VERSION
 from zetcd.errors import NoLeader, ZetcdError
 from zetcd.gateway.etcd.console_files import Console
-from zetcd.gateway.etcd.debug import PPROF_PATHS, VARS, pprof_response, this_process
+from zetcd.gateway.etcd.debug import PPROF_PATHS, VARS, ProcessInfo, pprof_response, this_process
 from zetcd.gateway.etcd.metrics import HealthMetrics
 from zetcd.gateway.etcd.probed import ProbeTarget
 from zetcd.gateway.etcd.replies import EtcdReplies
@@ -30,6 +31,7 @@ from zetcd.gateway.transport.http.access import is_console_file
 from zetcd.gateway.transport.http.writing import JSON, NO_SNIFF, TEXT, text_error
 from zetcd.health import Verdict, Writes
 from zetcd.health.serving import Obstacle, Requirement
+from zetcd.health.verdict.redaction import without_addresses
 from zetcd.messages.base import Message
 from zetcd.messages.cluster import AlarmType
 from zetcd.messages.kv import RangeRequest, RangeResponse
@@ -172,10 +174,11 @@ def _health_problem(request: Request, member: ProbeTarget) -> _Reading:
     return f"RANGE ERROR:{reason}" if reason else ""
 
 
-def _verdict_response(node: MetricsResponse) -> HttpResponse:
+def _verdict_response(node: MetricsResponse, *, hides_addresses: bool) -> HttpResponse:
     """Return the health verdict, with HTTP status 200 if the cluster can accept writes and 503 otherwise."""
-    writes = msgspec.json.decode(node.verdict, type=Verdict).writes
-    return HttpResponse(200 if writes is Writes.WORK else 503, JSON, node.verdict + b"\n", NO_SNIFF)
+    verdict = msgspec.json.decode(node.verdict, type=Verdict)
+    body = msgspec.json.encode(without_addresses(verdict)) if hides_addresses else node.verdict
+    return HttpResponse(200 if verdict.writes is Writes.WORK else 503, JSON, body + b"\n", NO_SNIFF)
 
 
 class Endpoints:
@@ -212,15 +215,24 @@ class Endpoints:
         elif request.path == _METRICS:
             self._scrape(requested.token, self._exposition)
         elif request.path == VARS:
-            self._scrape(requested.token, lambda node: self._member.variables(node.samples))
+            process = self._process(requested)
+            self._scrape(
+                requested.token, lambda node: self._member.variables(process, node.samples)
+            )
         elif request.path == _VERDICT:
-            self._scrape(requested.token, _verdict_response)
+            hides = self._member.hides_addresses(requested)
+            self._scrape(requested.token, partial(_verdict_response, hides_addresses=hides))
         elif request.path in PPROF_PATHS:
-            self._http.respond(requested.token, pprof_response(request.path, this_process()))
+            self._http.respond(
+                requested.token, pprof_response(request.path, self._process(requested))
+            )
         elif request.path == "/version":
             self._http.respond(requested.token, self._version())
         else:
             self._resume_probe(requested.token, self._probe(request), None)
+
+    def _process(self, requested: HttpRequest) -> ProcessInfo:
+        return this_process(hides_addresses=self._member.hides_addresses(requested))
 
     def _version(self) -> HttpResponse:
         cluster = CLUSTER_VERSION if self._member.has_cluster_version else "not_decided"

@@ -5,14 +5,15 @@ from __future__ import annotations
 from collections.abc import Callable, Iterable, Sequence
 from typing import Final
 
-from zetcd.gateway.etcd.debug import this_process, vars_response
+from zetcd.gateway.auth.addresses import hides_from_request
+from zetcd.gateway.etcd.debug import ProcessInfo, vars_response
 from zetcd.gateway.etcd.metrics import identity_metrics, zero_call_metrics
 from zetcd.gateway.etcd.replies import EtcdReplies, Recipient
 from zetcd.gateway.options import GatewayOptions
 from zetcd.gateway.pending import Pending
 from zetcd.gateway.request_pipeline import RequestPipeline
 from zetcd.gateway.transport.grpc import Method
-from zetcd.gateway.transport.http import HttpResponse
+from zetcd.gateway.transport.http import HttpRequest, HttpResponse
 from zetcd.messages.cluster import AlarmType
 from zetcd.messages.kv import RangeRequest
 from zetcd.messages.node import MetricSample, MetricsRequest
@@ -62,6 +63,10 @@ class ProbeTarget:
         """Return the active alarms."""
         return self._service.alarms()
 
+    def hides_addresses(self, requested: HttpRequest) -> bool:
+        """Return whether the sender of a request may not learn the cluster's addresses."""
+        return hides_from_request(requested, self._options, self._service.identity, self._clock())
+
     def read(self, request_id: int, request: RangeRequest, responder: Recipient) -> None:
         """Perform an internal read, which bypasses permission checks and is allowed even on a learner."""
         timeout = self._options.request_timeout_seconds
@@ -85,6 +90,6 @@ class ProbeTarget:
         )
         return (*identity, *self._zero_samples)
 
-    def variables(self, samples: Sequence[MetricSample]) -> HttpResponse:
+    def variables(self, process: ProcessInfo, samples: Sequence[MetricSample]) -> HttpResponse:
         """Build the ``/debug/vars`` response."""
-        return vars_response(this_process(), self._options.node_id, self._service.info, samples)
+        return vars_response(process, self._options.node_id, self._service.info, samples)

@@ -24,11 +24,14 @@ from zetcd.errors import (
     RetryClass,
     SnapshotUnavailable,
 )
+from zetcd.gateway.auth.addresses import hides_from_call
 from zetcd.gateway.options import GatewayOptions
 from zetcd.gateway.pending import Pending, Replies
 from zetcd.gateway.reads.read_server import ReadServer
 from zetcd.gateway.transport.grpc.head import Head, is_own_client, parse_timeout
 from zetcd.health import assess
+from zetcd.health.verdict import Verdict
+from zetcd.health.verdict.redaction import without_addresses
 from zetcd.messages.cluster import (
     REBUILDING,
     DefragmentResponse,
@@ -151,23 +154,27 @@ class Maintenance:
             storage_version=STORAGE_VERSION,
             db_size_quota=max(self._options.quota_bytes, 0),
         )
-        verdict = "" if status.view is None else self._verdict(status.view)
+        verdict = None if status.view is None else self._verdict(status.view)
         for pending in statuses:
             if type(pending.request) is not HealthRequest:
                 self._replies.respond(pending, response)
-            elif not verdict:
+            elif verdict is None:
                 # This request arrived after the query was sent to the raft actor, so it needs a new query.
                 self.status(pending)
             else:
                 is_known = pending.caller is not None and bool(pending.caller.user)
                 removed = members.removed if is_known or not needs_user else ()
-                self._replies.respond(pending, HealthResponse(response.header, verdict, removed))
+                is_hidden = hides_from_call(pending, self._options)
+                shown = msgspec.json.encode(without_addresses(verdict) if is_hidden else verdict)
+                self._replies.respond(
+                    pending, HealthResponse(response.header, shown.decode(), removed)
+                )
 
-    def _verdict(self, view: ClusterView) -> str:
-        """Return the health verdict as JSON, using the store's alarms because the raft actor's copy may be stale."""
+    def _verdict(self, view: ClusterView) -> Verdict:
+        """Return the health verdict, using the store's alarms because the raft actor's copy may be stale."""
         condition = replace(view.own.condition, alarms=tuple(self._reads.alarms()))
         view = replace(view, own=replace(view.own, condition=condition))
-        return msgspec.json.encode(assess(view, self._options.wall_seconds())).decode()
+        return assess(view, self._options.wall_seconds())
 
     def raft_restarted(self, now: float) -> None:
         """Resend the status query, since the restarted raft actor has not received it."""

@@ -7,6 +7,7 @@ from typing import cast
 
 from zetcd.gateway.admission.gate import ReadinessGate
 from zetcd.gateway.admission.quota import Quota
+from zetcd.gateway.auth.addresses import hides_from_call
 from zetcd.gateway.auth.auth_interceptor import AuthInterceptor
 from zetcd.gateway.auth.authorizer import Authorizer
 from zetcd.gateway.auth.logins import Logins
@@ -56,11 +57,13 @@ class OverviewRequests:
 
     def __init__(
         self,
+        options: GatewayOptions,
         replies: Replies,
         authorizer: Authorizer,
         reads: ReadServer,
         header: Callable[[], ResponseHeader],
     ) -> None:
+        self._options = options
         self._replies = replies
         self._authorizer = authorizer
         self._reads = reads
@@ -81,7 +84,9 @@ class OverviewRequests:
         self._waiting[self._last_id] = pending
         since = cast(OverviewRequest, pending.request).since
         moment = self._reads.revision_bounds_at(since) if since else None
-        return OverviewQuery(self._last_id, since, needs_user, moment)
+        return OverviewQuery(
+            self._last_id, since, needs_user, moment, hides_from_call(pending, self._options)
+        )
 
     def on_response(self, response: OverviewResult) -> None:
         pending = self._waiting.pop(response.request_id, None)
@@ -120,7 +125,7 @@ class RequestQueues:
         self.quota = Quota(options, self.reads)
         self.maintenance = Maintenance(options, replies, self.reads)
         self.overviews = OverviewRequests(
-            replies, auth_interceptor.authorizer, self.reads, self.header
+            options, replies, auth_interceptor.authorizer, self.reads, self.header
         )
         self.top = TopRequests(replies, auth_interceptor, self.header)
         self.changes = MemberChanges(options, replies, gate)

@@ -81,7 +81,10 @@ class Member:
         self.scrapes.append(request_id)
         return 2.0
 
-    def variables(self, samples: Sequence[MetricSample]) -> HttpResponse:
+    def hides_addresses(self, requested: HttpRequest) -> bool:
+        return False
+
+    def variables(self, process: ProcessInfo, samples: Sequence[MetricSample]) -> HttpResponse:
         info = LeaderInfo(5, 0xB, Role.FOLLOWER)
         return vars_response(ProcessInfo(77, ("zetcd", "x")), 0xA, info, samples)
 
@@ -463,7 +466,7 @@ def test_what_is_applied_has_been_committed() -> None:
         sample("etcd_server_proposals_committed_total", 8),
         sample("etcd_server_proposals_applied_total", 9),
     )
-    body = Member().variables(samples).body
+    body = Member().variables(ProcessInfo(1, ()), samples).body
     assert json.loads(body)["raft.status"] == {
         "id": "a",
         "term": 5,

@@ -49,7 +49,7 @@ def test_a_user_sees_only_the_names_and_leases_of_keys_that_it_may_read():
 def test_without_a_user_an_overview_has_only_the_verdict(client, needs_user):
     stage = guarded()
     request_id = stage.request(OverviewRequest(5), client)
-    assert stage.turn().to_apply == [OverviewQuery(1, 5, needs_user)]
+    assert stage.turn().to_apply == [OverviewQuery(1, 5, needs_user, hides_addresses=needs_user)]
     stage.step_node(OverviewResult(1, "{}"))
     stage.turn()
     assert stage.answer(request_id, client).overview == "{}"

@@ -169,3 +169,5 @@ class HttpRequest(msgspec.Struct, frozen=True, gc=False):
     token: int
     request: Request
     surface: ListenerKind
+    #: Whether the connection has a client certificate that names a user.
+    has_user: bool = False

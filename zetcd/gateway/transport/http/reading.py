@@ -431,7 +431,9 @@ def _end(connection: HttpConnection) -> None:
         _start(connection, _read_call(connection, exchange))
     else:
         _mark_delivered(connection, exchange)
-        event = HttpRequest(exchange.token, exchange.request, connection.listener_kind)
+        event = HttpRequest(
+            exchange.token, exchange.request, connection.listener_kind, connection.has_user
+        )
         shared.events.append(event)
 
 
