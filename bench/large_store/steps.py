@@ -311,7 +311,9 @@ class Run:
         member = self._member(self._disk / "restored")
         _evict([file])
         with self._timed("restore") as seconds:
-            _run([*self._system.utl, "snapshot", "restore", str(file), *member.identity()])
+            # Every system keeps the history, as etcd does by default.
+            restore = ["snapshot", "restore", str(file), "--bump-revision=0"]
+            _run([*self._system.utl, *restore, *member.identity()])
             member.start()
             member.wait_for_read(self._revision)
         self._check_count(member)

@@ -115,6 +115,9 @@ restore:
   cluster: ""
   # Restore a snapshot instead of an archive. Each pod waits for you to copy a zetcd or etcd snapshot file into it.
   snapshot: false
+  # By default, the revision jumps and old leases expire, because writes may have been lost. For a planned move, set
+  # this to 0, which keeps revisions, history and leases. Any other number is added to the revision.
+  bumpRevision: null
 
 # Defaults to requests of 250m CPU and 512Mi of memory, and a memory limit of 1Gi plus half of the quota. If you set
 # your own memory limit, set config.gateway.write-response-bytes-max to one eighth of that limit. Do not set a CPU

@@ -99,7 +99,7 @@ def test_an_archive_is_restored_whole(
     options += ["--data-dir", node.data_dir, "--name", node.name]
     options += ["--initial-cluster", f"{node.name}={node.peer_url}"]
     options += ["--initial-advertise-peer-urls", node.peer_url]
-    run("zetcd", "backup", "restore", "--from", directory / ARCHIVE, *options)
+    run("zetcd", "backup", "restore", "--from", directory / ARCHIVE, "--bump-revision=0", *options)
     # Since 0.4.0, HashKV excludes history, except for revisions that predate a restore (see `zetcd.core.mvcc.hash`).
     differs = dict.fromkeys(["members"] if release in OLDER_FORMATS else ["members", "hashes"])
     with started(cluster):

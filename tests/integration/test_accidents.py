@@ -14,8 +14,8 @@ from tests.integration.cluster import Cluster, client_of, wait_until
 from tests.integration.devices import require_devices
 from zetcd.commands.recovery.steps import _move_line
 from zetcd.commands.zetcdutl.main import run
+from zetcd.common.revisions import clock_floor
 from zetcd.errors import ExitCode
-from zetcd.health.survivor import revision_increase
 from zetcd.offline.check import CheckResult, MemberPaths, check_member
 from zetcd.offline.check.member_lock import lock_directories
 
@@ -69,14 +69,14 @@ def follow_advice(cluster):
     (node,) = cluster.nodes
     assert check_member(MemberPaths.of_config(node.config)).verdict is CheckResult.CORRUPT
     segments = {each: each.read_bytes() for each in node.data_dir.glob("wal/*.wal")}
-    increase = revision_increase(time.time())
+    floor = clock_floor(time.time())
     code, said = node.run_refused()
     assert code == ExitCode.CORRUPTION, said
     assert all(each.read_bytes() == content for each, content in segments.items())
     assert run(shlex.split(re.search(r"`zetcdutl (.+?)`", said)[1])) == 0
     node.start_serving()
     with client_of(cluster) as client:
-        assert client.put(b"new", b"").header.revision > increase
+        assert client.put(b"new", b"").header.revision > floor
         return {each.key for each in client.get_prefix(b"").kvs}
 
 

@@ -50,7 +50,9 @@ def test_everything_is_deleted_and_a_revision_before_comes_back(tmp_path: Path) 
         assert archived_revision(archive) >= gone
     shutil.rmtree(tmp_path / "old")
     assert "revision" in backup("verify", archive)
-    with restored(archive, tmp_path / "middle", "--to-revision", middle) as client:
+    with restored(
+        archive, tmp_path / "middle", "--to-revision", middle, "--bump-revision=0"
+    ) as client:
         assert keys_of(client) == seen[middle]
         assert client.get(b"k1").header.revision == middle
         assert list(client.leases().leases) == [lease]

@@ -15,9 +15,9 @@ from tests.integration.cluster import Cluster, Node, assert_same_history, client
 from tests.ports import free_ports
 from zetcd.client import Client
 from zetcd.commands.main import main
+from zetcd.common.revisions import DEFAULT_BUMP
 from zetcd.errors import ZetcdError
 from zetcd.health.verdict import Finding, Status
-from zetcd.offline.lone_member import BUMP_REVISION
 from zetcd.runtime.files.stamps import MemberDirectories, stamp_start
 
 pytestmark = pytest.mark.integration
@@ -92,7 +92,6 @@ def test_one_command_for_each_member_recovers_from_old_copies(tmp_path: Path) ->
         command, *others = (
             wait_until(lambda n=e: printed_command(n), "advice") for e in cluster.nodes
         )
-        # The revision increase depends on the time.
         assert [each[:5] + each[-2:] for each in others] == [command[:5] + command[-2:]] * 2
         for node in cluster.nodes:
             node.stop()
@@ -108,7 +107,7 @@ def test_one_command_for_each_member_recovers_from_old_copies(tmp_path: Path) ->
         with client_of(cluster) as client:
             found = client.get(b"kept")
             assert found.kvs
-            assert found.header.revision >= revision + BUMP_REVISION
+            assert found.header.revision >= revision + DEFAULT_BUMP
         assert len(list(tmp_path.glob("*/data/before-recovery-*/wal"))) == 2
         for node in cluster.nodes:
             assert "already been run" in zetcd(*command, node.config_path).output

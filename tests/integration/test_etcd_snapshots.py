@@ -100,7 +100,7 @@ def test_there_and_back_again(programs: dict[str, Path], tmp_path: Path) -> None
 
     # Migrate back to zetcd, once from etcd's snapshot and once from its data directory.
     for source in (
-        ("snapshot", "restore", second),
+        ("snapshot", "restore", second, "--bump-revision=0"),
         ("import", etcd.data_dir),
     ):
         cluster = Cluster(tmp_path / source[0], size=1)
@@ -227,6 +227,7 @@ def test_three_members_restore_one_file_and_form_a_cluster(tmp_path: Path) -> No
         zetcdutl(
             "snapshot", "restore", file, "--data-dir", node.data_dir, "--name", node.name,
             "--initial-cluster", initial, "--initial-advertise-peer-urls", node.peer_url,
+            "--bump-revision=0",
         )  # fmt: skip
     with new:
         # A member that loses its disk starts from the bootstrap entries, and replaying those does not produce the

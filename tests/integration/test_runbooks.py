@@ -11,6 +11,7 @@ from tests.integration.checkpointing import last_opened
 from tests.integration.cluster import PATIENCE_SECONDS, Cluster, Node, client_of, wait_until
 from zetcd.client import Client
 from zetcd.commands.zetcdutl.main import run
+from zetcd.common.revisions import DEFAULT_BUMP
 from zetcd.errors import ExitCode
 
 pytestmark = pytest.mark.integration
@@ -32,7 +33,7 @@ def test_a_restore_by_exchanging_member_is_refused_until_it_is_whole(tmp_path: P
         (aside / "member").rename(node.data_dir / "member")
         code, said = node.run_refused()
         assert code == ExitCode.DATA_DIR, said
-        assert "restored at revision 2" in said
+        assert f"restored at revision {2 + DEFAULT_BUMP}" in said
         assert "first started" in said
         for command in (["force-new-cluster"], ["export", str(tmp_path / "mixed.db")]):
             assert run([*command, "--data-dir", str(node.data_dir)]) == ExitCode.DATA_DIR

@@ -29,7 +29,7 @@ pytestmark = pytest.mark.kubernetes
 PAGE = chapters((DOCS / "kubeadm.md").read_text())
 #: The machines do not have ssh, but they can access each other's /var/lib under /rig.
 _PRELUDE = """export KUBECONFIG=/etc/kubernetes/admin.conf
-scp() { cp "$1" "/rig/${2%%:*}/lib/${2#*:/var/lib/}"; }
+scp() { local to=${!#}; cp "${@:1:$#-1}" "/rig/${to%%:*}/lib/${to#*:/var/lib/}"; }
 """
 #: The same image under a later tag.
 _UPGRADED = with_tag(f"{KUBEADM_TAG}.1")

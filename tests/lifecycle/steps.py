@@ -15,7 +15,6 @@ from tests.rig.events import absent
 from tests.rig.systems import TREE, release, release_missing
 from zetcd.client import Client
 from zetcd.errors import ExitCode
-from zetcd.offline.lone_member import BUMP_REVISION
 
 # --- tasks ------------------------------------------------------------------------------------------
 
@@ -79,7 +78,7 @@ def restore_snapshot(world: World, writers: Writers) -> None:
             client.save_snapshot(written.write)
 
     world.ask(save)
-    revision = int(world.run("zetcdutl", "snapshot", "status", file).split(", ")[1])
+    revision = _revision_of(world, file)
     writers.wait_writes()
     check_archive(world, writers)
     _restore(world, writers, revision, "zetcdutl", "snapshot", "restore", file)
@@ -108,7 +107,7 @@ def _restore(world: World, writers: Writers, revision: int, *command: str | Path
             own += ["--initial-cluster-token", "etcd-cluster"]
             world.run(str(command[0]), *command[1:], "--data-dir", member.data_dir, *own)
         world.start(*world.members)
-        assert _revision(world) == revision
+        _assert_jumped(world, writers)
         _begin_history(world, writers, revision)
 
 
@@ -125,9 +124,13 @@ def force(world: World, writers: Writers) -> None:
             member.kill()
             world.former.append(member)
         world.members = [survivor]
+        file = world.directory / "survivor.db"
+        file.unlink(missing_ok=True)
+        world.run("zetcdutl", "export", file, "--data-dir", survivor.data_dir)
+        revision = _revision_of(world, file)
         world.run("zetcdutl", "force-new-cluster", "--data-dir", survivor.data_dir)
         world.start(survivor)
-        revision = _revision(world) - BUMP_REVISION
+        _assert_jumped(world, writers)
         assert revision >= seen, f"{survivor.name} had revision {seen}, and has {revision}"
         _begin_history(world, writers, revision)
     _grow_to_three(world, writers)
@@ -213,6 +216,14 @@ def _begin_history(world: World, writers: Writers, revision: int) -> None:
     """Record a new history. The next check starts new bystanders, because old watches have positions in the old one."""
     writers.record.go_back(revision)
     world.bystanders.close()
+
+
+def _assert_jumped(world: World, writers: Writers) -> None:
+    assert _revision(world) > max(writers.record.acknowledged.values(), default=0)
+
+
+def _revision_of(world: World, file: Path) -> int:
+    return int(world.run("zetcdutl", "snapshot", "status", file).split(", ")[1])
 
 
 def _grow_to_three(world: World, writers: Writers) -> None:

@@ -44,7 +44,7 @@ HISTORIES: Final = (
     Mutant(
         "forced cluster repeats revisions",
         "a survivor continues at its own revision, although clients have seen later ones",
-        (Edit("zetcd/offline/lone_member.py", '_bump_batch(bump) if bump else b""', 'b""'),),
+        (Edit("zetcd/offline/lone_member.py", "bump_entry(outcome.increase) if", 'b"" if'),),
         NamedTests(("tests/unit/offline/test_lone_member.py",), "takes a person's command"),
     ),
     Mutant(

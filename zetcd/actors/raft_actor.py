@@ -550,7 +550,7 @@ class RaftActor(Actor):
             return
         start = RaftStart.of(wal, apply)
         refuse_short_log(self._config, start)
-        options = raft_options(self._config, self._rng, self._started_ms)
+        options = raft_options(self._config, self._rng, self._started_ms, wal.log_identity)
         self._core = RawNode(options, start, self._rng)
         self._core.set_wants_commit_updates(wants_commit_updates=self._feed.is_watched)
         self._history_log.check(self._core, self.clock.now())

@@ -160,20 +160,25 @@ def reject_unchosen_fork(found: list[NamedArchive], url: str) -> None:
         )
 
 
-def highest_revision(found: list[NamedArchive], note: Callable[[str], None]) -> Revision:
-    """Return the highest known revision in the given archives.
+def highest_revision(
+    found: list[NamedArchive], note: Callable[[str], None] | None = None
+) -> Revision:
+    """Return the highest known revision in the given archives. One that cannot be read does not block a recovery.
 
     Call ``note`` for each archive whose last revision is unknown.
     """
     highest = 0
     for name, archive in found:
-        ranges = list_ranges(archive).restorable
-        if ranges and not ranges[-1].last_revision:
+        is_known = False
+        with suppress(ZetcdError, PermissionError):
+            ranges = list_ranges(archive).restorable
+            is_known = not ranges or ranges[-1].last_revision > 0
+            highest = max([highest, *(max(e.first_revision, e.last_revision) for e in ranges)])
+        if note is not None and not is_known:
             note(
                 f"the last revision of cluster {name} is unknown. Unless --bump-revision is greater than that "
                 "revision, revisions may go backward after the restore"
             )
-        highest = max([highest, *(max(e.first_revision, e.last_revision) for e in ranges)])
     return highest
 
 

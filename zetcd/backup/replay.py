@@ -25,7 +25,7 @@ from zetcd.core.mvcc.backend import (
     WriteTable,
     WriteTransaction,
 )
-from zetcd.core.mvcc.compaction import bump_revision, schedule_compaction
+from zetcd.core.mvcc.compaction import schedule_compaction
 from zetcd.core.mvcc.state import StoreState, load_state, save_state
 from zetcd.messages.cluster import Member
 from zetcd.messages.codec import decoder_of, encode
@@ -224,17 +224,9 @@ class ArchiveReplay:
             for key in [key for key, _ in table.scan(b"", None)]:
                 table.delete(key)
 
-    def bootstrap(self, identity: Identity, founders: tuple[Member, ...], bump: int) -> None:
-        """Prepare the store for a member of a new cluster, as if it had just applied the bootstrap entries.
-
-        Args:
-            identity: the new member's identity.
-            founders: the new cluster's initial members.
-            bump: the amount to add to the revision. If nonzero, the history is then compacted at the new revision.
-        """
+    def bootstrap(self, identity: Identity, founders: tuple[Member, ...]) -> None:
+        """Prepare the store for a member of a new cluster, as if it had just applied the bootstrap entries."""
         state = self.state
-        if bump:
-            bump_revision(state, bump)
         state.consistent_index = restored_index(founders)
         state.applied_term = BOOTSTRAP_TERM
         with self.backend.write() as transaction:

@@ -13,11 +13,13 @@ from typing import Final
 from zetcd.backup.points import RestorePoint
 from zetcd.backup.replay import ArchiveReplay, Progress, disk_keys
 from zetcd.backup.repository import StoredArchive
+from zetcd.common.revisions import Recovery
 from zetcd.common.scalars import Revision
 from zetcd.config import Config
 from zetcd.core.apply import Identity
 from zetcd.core.archive.cover import RestoreChain, restore_chains
 from zetcd.errors import ArchiveMismatch, CorruptArchive, MissingEncryptionKey, NotArchived
+from zetcd.offline.recovery import Outcome
 from zetcd.offline.restore import initial_members_of, make_member
 from zetcd.offline.scratch import advise_on_full_disk
 from zetcd.runtime.files.durable import OSFileSystem
@@ -26,29 +28,14 @@ from zetcd.runtime.lmdb.backend import LmdbBackend
 _ADVICE: Final = "make room for twice the size of the store, then run the command again"
 
 
-def repeated_bump(revision: Revision, bump: int, above: Revision) -> int:
-    """Return the smallest multiple of ``bump`` that raises ``revision`` past ``above``.
-
-    The calculation adds a safety margin of half of ``bump`` to allow for writes that were never archived.
-
-    >>> repeated_bump(40, 1000, 90), repeated_bump(40, 1000, 1030), repeated_bump(40, 0, 1030)
-    (1000, 2000, 0)
-    """
-    return bump and bump * max(1, -((revision - above - bump // 2) // bump))
-
-
 def restore(
     archive: StoredArchive,
     point: RestorePoint,
     config: Config,
-    bump_revision: int,
+    recovery: Recovery,
     progress: Progress,
-    *,
-    above: Revision = 0,
-) -> Revision:
-    """Create the data directory for a member of a new cluster, and return the restored revision before bumping.
-
-    The revision bump is applied as many times as necessary for the new revision to exceed ``above``.
+) -> Outcome:
+    """Create the data directory for a member of a new cluster.
 
     Raises:
         DataDirMismatch: the directory is unusable or not empty.
@@ -56,27 +43,22 @@ def restore(
         CorruptArchive, ArchiveMismatch: the archive is unusable.
         OSError: the disk has failed or is full, or the archive is unreachable.
     """
-    reached: Revision = 0
 
     def fill(tables: Path) -> LmdbBackend:
-        nonlocal reached
         with advise_on_full_disk(tables, _ADVICE):
             _require_space_for_member(archive, point, tables)
             replay = replay_to_point(archive, point, tables, progress)
         try:
-            reached = replay.state.current_revision
             identity = Identity(config.cluster_id(), config.member_id())
-            replay.bootstrap(
-                identity, initial_members_of(config), repeated_bump(reached, bump_revision, above)
-            )
+            replay.bootstrap(identity, initial_members_of(config))
         except BaseException:
             replay.close()
             raise
         return replay.backend
 
     record = archive.records.history()
-    make_member(config, fill, parent=int(record.history_id, 16) if record else 0)
-    return reached
+    parent = int(record.history_id, 16) if record else 0
+    return make_member(config, fill, parent=parent, recovery=recovery).outcome
 
 
 def replay_to_point(
@@ -169,7 +151,7 @@ def _check_end(replay: ArchiveReplay, point: RestorePoint, *, is_whole: bool) ->
     if point.revision is not None and reached < point.revision:
         if not is_whole:
             raise NotArchived(
-                f"revision {point.revision} was skipped by force-new-cluster. The closest earlier revision is "
+                f"revision {point.revision} was skipped by a recovery. The closest earlier revision is "
                 f"{reached}: use --to-revision {reached}"
             )
         raise NotArchived(

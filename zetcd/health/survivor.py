@@ -13,23 +13,15 @@ from bisect import bisect_right
 from collections.abc import Mapping, Sequence
 from dataclasses import dataclass
 from enum import StrEnum
-from typing import Final, TypeVar
+from typing import TypeVar
 
 from msgspec.structs import replace
 
-from zetcd.common.revisions import DEFAULT_BUMP
 from zetcd.common.scalars import Index, Term
 from zetcd.messages.raft import BOOTSTRAP_TERM, HistoryState
 from zetcd.messages.recovery import Recoverable
 
 _Key = TypeVar("_Key")
-
-BUMP_REVISION: Final = DEFAULT_BUMP
-#: The maximum revision bump. It is well below 2**53, beyond which JavaScript clients cannot represent integers exactly.
-BUMP_REVISION_MAX: Final = 10**15
-#: The beginning of 2026 in Unix time.
-_EPOCH_SECONDS: Final = 1_767_225_600
-_REVISIONS_PER_SECOND: Final = 10_000
 
 
 class RecoverySource(StrEnum):
@@ -133,12 +125,6 @@ def rank_survivors(members: Mapping[_Key, Recoverable]) -> list[_Key]:
         key=lambda key: (_reach(members[key], committed), members[key].is_intact),
         reverse=True,
     )
-
-
-def revision_increase(now: float) -> int:
-    """Return an increase that grows with time, so that two recoveries from one copy share no new revision."""
-    increase = int(now - _EPOCH_SECONDS) * _REVISIONS_PER_SECOND
-    return min(max(increase, BUMP_REVISION), BUMP_REVISION_MAX)
 
 
 def with_terms(end: Recoverable, state: HistoryState) -> Recoverable:

@@ -238,7 +238,7 @@ class CompactionResponse(Message, frozen=True, tag=68):
 class RevisionBumpRequest(Message, frozen=True, tag=59):
     """Increases the store's revision and compacts the history up to the new revision.
 
-    This request is written to the log when forcing a new cluster. It cannot be sent by clients.
+    This request is written to the log by a recovery. It cannot be sent by clients.
     """
 
     amount: int

@@ -69,6 +69,9 @@ class LogIdentity(Message, frozen=True):
     #: The revision of the backup that was restored when this log was created, or 0 if the member started with an empty
     #: store.
     restored_revision: int = 0
+    #: If the first leader must choose the restored cluster's revision, the highest one that this member's restore could
+    #: see. Otherwise 0.
+    recovers_above: int = 0
 
 
 class HistoryOrigin(IntEnum):

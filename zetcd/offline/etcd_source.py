@@ -38,6 +38,11 @@ def missing_writes(reader: BoltReader, directory: Path) -> str:
     return ""
 
 
+def is_just_restored(directory: Path) -> bool:
+    """Return whether ``directory`` has the WAL of a member that etcdutl has restored, and that has not served since."""
+    return has_log(directory) and etcd_log.is_unstarted(_files(directory, 0))
+
+
 def missing_v2_keys(file: Path, directory: Path) -> str:
     """Return a warning if the etcd with the store ``file`` and the WAL ``directory`` has v2 keys, or else ""."""
     index, paths = _newest_v2_snapshot(file.parent)

@@ -1,8 +1,9 @@
 """Converts a stopped member into a single-member cluster in place (``--force-new-cluster``).
 
 The other members are removed by appending a single batch to the log, as if this member had been elected leader and had
-committed the batch. As a result, the member id, cluster id, keys and leases are all preserved, and no files are
-replaced. The batch also bumps the revision, because clients may have seen revisions that never reached this member.
+committed the batch. As a result, the member id, cluster id and keys are preserved. The batch also bumps the revision,
+because clients may have seen revisions that never reached this member. No log entry can end the leases. If there are
+any, the batch therefore begins with a checkpoint, in which the revision is bumped and the leases have ended.
 
 If the power fails, the batch is either fully written or torn, and a torn batch is truncated on the next startup. The
 conversion therefore either completes or leaves the log unchanged. In the latter case, the new history id has already
@@ -16,8 +17,8 @@ interruption between these last two steps leaves the member unable to vote, but 
 from __future__ import annotations
 
 import socket
-from collections.abc import Mapping, Sequence
-from contextlib import ExitStack, closing, suppress
+from collections.abc import Callable, Mapping, Sequence
+from contextlib import ExitStack, closing
 from datetime import UTC, datetime
 from pathlib import Path
 from typing import Final, NamedTuple
@@ -25,31 +26,30 @@ from typing import Final, NamedTuple
 import lmdb
 from msgspec.structs import replace
 
+from zetcd.common.revisions import Recovery
 from zetcd.common.scalars import Index, NodeID
-from zetcd.common.version import LOG_VERSION_CLUSTER, first_release_with
 from zetcd.config.loading import contains_log
 from zetcd.config.urls import PEER_SCHEMES, parse_url
 from zetcd.core.apply import Identity
+from zetcd.core.apply.recovery import bump_entry
 from zetcd.core.apply.tables import load_conf_state, load_members
 from zetcd.core.raft import quorum
 from zetcd.core.raft.lone_member import conf_after, other_members, sole_voter_append, successor
 from zetcd.core.wal.segment import parse_segment_name
 from zetcd.errors import DataDirMismatch, ForceRefused, WalCorruption, ZetcdError
-from zetcd.health.survivor import BUMP_REVISION, RecoverySource
 from zetcd.messages.cluster import Member
-from zetcd.messages.codec import encode
-from zetcd.messages.kv import RevisionBumpRequest
-from zetcd.messages.node import ActorRole, Origin, ProposalBatch, Requirement
 from zetcd.messages.raft import ConfState, SnapshotMetadata
 from zetcd.messages.recovery import Recoverable
+from zetcd.messages.storage import StorageAppend
 from zetcd.offline.check.log_check import LogContent, Progress, no_progress
 from zetcd.offline.check.member_lock import MemberPaths
+from zetcd.offline.forced_store import draft_checkpoint, recover_survivor
 from zetcd.offline.new_history import forced_history
 from zetcd.offline.overwritten import roll_back_to_copy
 from zetcd.offline.owner import as_owner_of
 from zetcd.offline.rebuild import loss_error, no_log, recovered_store, unaccepted_loss
+from zetcd.offline.recovery import Outcome
 from zetcd.offline.survey import Survey
-from zetcd.runtime.files.checkpoints import CheckpointFiles
 from zetcd.runtime.files.damaged_files import DAMAGED_NAME, has_newer_format, set_log_aside
 from zetcd.runtime.files.durable import OSFileSystem
 from zetcd.runtime.files.history_file import HISTORY_NAME
@@ -59,15 +59,12 @@ from zetcd.runtime.files.repair_ledger import LEDGER_NAME
 from zetcd.runtime.files.runtime_directory import DataDirectory
 from zetcd.runtime.files.unlisted import accept_alone
 from zetcd.runtime.lmdb import trust as lmdb_trust
-from zetcd.runtime.lmdb.backend import LmdbBackend
-from zetcd.runtime.lmdb.checkpoint import LmdbSource
 from zetcd.supervision.repair_files import OTHER_VOTERS_NAME
 
-#: An LMDB map size large enough to hold a copy of any store.
-_MAP_BYTES: Final = 1 << 40
 #: The connection timeout used to determine whether another member is running.
 _RESPONSE_SECONDS: Final = 2.0
 _FILES: Final = OSFileSystem()
+_DEFAULT: Final = Recovery()
 
 
 class ForcedCluster(NamedTuple):
@@ -81,15 +78,29 @@ class ForcedCluster(NamedTuple):
     recovered: Recoverable | None = None
     #: The members that have a successor, with the peer URLs at which they must rejoin.
     succeeded: tuple[Member, ...] = ()
+    #: What clients will notice.
+    notes: tuple[str, ...] = ()
 
     def removed_names(self) -> tuple[str, ...]:
         """Return the names of the removed members, for display."""
         return tuple(f"{each.name or 'member'} ({each.id:x})" for each in self.removed)
 
 
+class _Change(NamedTuple):
+    """What the new history begins with."""
+
+    #: The membership at the end of the old history.
+    conf: ConfState
+    outcome: Outcome | None
+    #: Completes the checkpoint that replaces the log's entries, if there is one.
+    finish_checkpoint: Callable[[], SnapshotMetadata] | None
+    succeeded: Sequence[Member]
+    own_urls: tuple[str, ...]
+
+
 def force_single_member(
     paths: MemberPaths,
-    bump: int = BUMP_REVISION,
+    recovery: Recovery = _DEFAULT,
     min_index: Index = 0,
     progress: Progress = no_progress,
     *,
@@ -100,8 +111,7 @@ def force_single_member(
 
     Args:
         paths: the member's directories.
-        bump: the amount to add to the revision before compacting, or 0 to skip this step. It is ignored if no other
-            changes are needed.
+        recovery: what happens to the revision, the history and the leases, unless nothing else must change.
         min_index: the minimum log index that must be recovered. If it is 0, the operation fails when the log is damaged
             or entries are known to be lost.
         progress: a callback for progress updates.
@@ -131,7 +141,7 @@ def force_single_member(
             return _force(
                 survey,
                 identity,
-                bump,
+                recovery,
                 accepts_new_log=min_index > 0,
                 adds_successors=adds_successors,
                 moved=moved or {},
@@ -172,16 +182,17 @@ def _checked_identity(survey: Survey, min_index: Index) -> Identity:
 def _force(
     survey: Survey,
     identity: Identity,
-    bump: int,
+    recovery: Recovery,
     *,
     accepts_new_log: bool,
     adds_successors: bool,
     moved: Mapping[NodeID, tuple[str, ...]],
 ) -> ForcedCluster:
     log, own = _sufficient_log(survey), identity.member_id
+    needs_new_log = log is None or (log.index.log_identity.is_recovering and accepts_new_log)
     with ExitStack() as stack:
         store = None
-        if log is None or (log.index.log_identity.is_recovering and accepts_new_log):
+        if log is None or needs_new_log:
             store = stack.enter_context(
                 recovered_store(survey, survey.paths.data_dir, has_values=False)
             )
@@ -202,13 +213,18 @@ def _force(
         }
         _refuse_majority(conf, own, current)
         succeeded = _other_voters(conf, own, current) if adds_successors else []
-        snapshot = None if store is None else _write_checkpoint(survey, identity, store)
-    _clear_repairs(survey.paths)
-    _write(survey, identity, conf, snapshot, bump, succeeded=succeeded, own_urls=moved.get(own, ()))
+        outcome, ended = None, None
+        if not recovery.is_move:
+            outcome, ended = stack.enter_context(recover_survivor(survey, recovery, store))
+        store = ended or store
+        finish = None if store is None else stack.enter_context(draft_checkpoint(survey, store))
+        change = _Change(conf, outcome, finish, succeeded, moved.get(own, ()))
+        _clear_repairs(survey.paths)
+        _write(survey, identity, change, needs_new_log=needs_new_log)
     removed = tuple(members.get(each, Member(each)) for each in other_members(conf, own))
-    return ForcedCluster(
-        identity.cluster_id, own, removed, survey.recovery.recoverable, tuple(succeeded)
-    )
+    notes = () if outcome is None else tuple(outcome.notes(can_repeat=False))
+    end = survey.recovery.recoverable
+    return ForcedCluster(identity.cluster_id, own, removed, end, tuple(succeeded), notes)
 
 
 def _other_voters(conf: ConfState, own: NodeID, members: Mapping[NodeID, Member]) -> list[Member]:
@@ -310,52 +326,19 @@ def conf_at_end(log: LogContent) -> ConfState:
     return conf_after(mark.conf_state, changes)
 
 
-def _write_checkpoint(survey: Survey, identity: Identity, store: LmdbBackend) -> SnapshotMetadata:
-    """Save the recovered store as a checkpoint, to be restored on startup if the member's store is behind."""
-    paths, recovery = survey.paths, survey.recovery
-    files = CheckpointFiles(_FILES, str(paths.checkpoint_dir), identity.cluster_id)
-    # Copying raw pages does not require the encryption key.
-    snapshot = files.make(LmdbSource(store, map_bytes=_MAP_BYTES), has_pages=True).snapshot
-    if recovery.runs or recovery.base is None or recovery.base.source is not RecoverySource.STORE:
-        with suppress(FileNotFoundError):
-            lmdb_trust.require_checkpoint(paths.store_dir, snapshot.index)
-    return snapshot
-
-
 def _clear_repairs(paths: MemberPaths) -> None:
     """Clear the repair records, so that past repairs do not make the member wait for peers or give up."""
     (paths.data_dir / DAMAGED_NAME / LEDGER_NAME).unlink(missing_ok=True)
     (paths.wal_dir / OTHER_VOTERS_NAME).unlink(missing_ok=True)
 
 
-def _bump_batch(amount: int) -> bytes:
-    """Return the payload of the log entry that bumps the revision. No member waits for the entry's result."""
-    nobody = Origin(0, ActorRole.APPLY, 0, 0)
-    needs = Requirement(LOG_VERSION_CLUSTER, first_release_with(LOG_VERSION_CLUSTER))
-    return encode(
-        ProposalBatch(nobody, 0, (RevisionBumpRequest(amount),), is_internal=True, needs=needs)
-    )
-
-
-def _write(  # noqa: PLR0913
-    survey: Survey,
-    identity: Identity,
-    conf: ConfState,
-    snapshot: SnapshotMetadata | None,
-    bump: int,
-    *,
-    succeeded: Sequence[Member],
-    own_urls: tuple[str, ...],
-) -> None:
-    """Start a new cluster history and append a batch that removes the other members.
-
-    If ``snapshot`` is given, a new log is started from it.
-    """
+def _write(survey: Survey, identity: Identity, change: _Change, *, needs_new_log: bool) -> None:
+    """Start a new cluster history and append a batch that removes the other members."""
     directory = str(survey.paths.wal_dir)
     end = survey.recovery.recoverable
     own = identity.member_id
     options = LogOptions(cluster_id=identity.cluster_id, member_id=own)
-    if snapshot is not None:
+    if needs_new_log:
         set_log_aside(
             _FILES,
             directory,
@@ -363,22 +346,27 @@ def _write(  # noqa: PLR0913
         )
         # Pass ``directory_id`` so that the new log inherits the cluster history from the log that it replaces.
         options = LogOptions(cluster_id=identity.cluster_id, member_id=own, directory_id=lambda: 0)
-    term = max(survey.term, end.term) + 1
-    proposal = _bump_batch(bump) if bump else b""
+    outcome = change.outcome
+    is_bumped = outcome is not None and outcome.has_ended_leases
+    proposal = (
+        bump_entry(outcome.increase) if outcome and outcome.increase and not is_bumped else b""
+    )
+    # The checkpoint's bump has a term of its own, so that only a complete batch reaches the history's term.
+    term = survey.next_term + is_bumped
     with closing(open_log(_FILES, directory, options)) as storage:
-        log_identity = (
-            None if snapshot is None else replace(storage.log_identity, is_recovering=False)
-        )
+        log_identity = replace(storage.log_identity, is_recovering=False) if needs_new_log else None
         history = forced_history(storage, own, end.index, term)
-        learners = [successor(each, history.history.id) for each in succeeded]
+        # The history goes first, so that the former cluster never accepts a member that has the checkpoint.
+        storage.append([StorageAppend(history=history)])
+        snapshot = change.finish_checkpoint() if change.finish_checkpoint else None
         append = sole_voter_append(
-            conf,
+            change.conf,
             own,
             term=term,
-            last_index=end.index,
+            last_index=end.index if snapshot is None else snapshot.index,
             snapshot=snapshot,
             proposal=proposal,
-            learners=learners,
-            peer_urls=own_urls,
+            learners=[successor(each, history.history.id) for each in change.succeeded],
+            peer_urls=change.own_urls,
         )
-        storage.append([replace(append, history=history, log_identity=log_identity)])
+        storage.append([replace(append, log_identity=log_identity)])

@@ -13,10 +13,9 @@ from collections.abc import Sequence
 from enum import Enum, StrEnum, auto
 from typing import NamedTuple
 
-from zetcd.common.revisions import DEFAULT_BUMP
 from zetcd.common.scalars import Index, Revision
 from zetcd.errors import InvalidArgument
-from zetcd.health.survivor import BUMP_REVISION_MAX, has_diverged, rank_survivors, revision_increase
+from zetcd.health.survivor import has_diverged, rank_survivors
 from zetcd.health.verdict import codes, quorum_of
 from zetcd.messages.recovery import Recoverable
 from zetcd.offline.candidates import Candidate, Candidates
@@ -216,12 +215,16 @@ def plan_for(name: str, found: Candidates, folders: Sequence[ArchiveEnd]) -> Pla
     return Plan(remedy, kept, rivals)
 
 
-def bump_for(kept: Candidate, folders: Sequence[ArchiveEnd], now: float) -> int:
-    """Return the revision bump at the Unix time ``now``. It also covers the recoveries that ``kept`` has missed."""
-    missed = (e for e in folders if e.kinship not in (Kinship.SAME, Kinship.EARLIER))
-    highest = max((each.revision for each in missed), default=0)
-    needed = highest - end_of(kept).revision + DEFAULT_BUMP
-    return min(max(revision_increase(now), needed), BUMP_REVISION_MAX)
+def missed_revision(kept: Candidate, others: Sequence[Copy]) -> int:
+    """Return the highest revision of ``others`` if ``kept`` may not have reached it, or else 0."""
+    highest = max(
+        (
+            e.revision if isinstance(e, ArchiveEnd) else (e.recoverable or Recoverable()).revision
+            for e in others
+        ),
+        default=0,
+    )
+    return highest if highest > end_of(kept).revision else 0
 
 
 def _remedy(kept: Candidate, found: Candidates, rivals: Sequence[Copy]) -> Remedy:

@@ -31,6 +31,7 @@ __all__ = [
     "no_log",
     "open_recoverable_data",
     "read_verified_log",
+    "rebuilt_directory",
     "recovered_store",
     "unaccepted_loss",
     "why_untrusted",
@@ -136,12 +137,21 @@ def recovered_store(
             yield store
         return
     with (
+        rebuilt_directory(survey, scratch) as directory,
+        closing(open_store(directory, has_values=has_values)) as store,
+    ):
+        yield store
+
+
+@contextmanager
+def rebuilt_directory(survey: Survey, scratch: Path) -> Iterator[Path]:
+    """Build the recovered store in a temporary directory below ``scratch``."""
+    with (
         unwind_before_dying(),
         tempfile.TemporaryDirectory(prefix="zetcd-store-", dir=scratch) as name,
     ):
         _build(survey, Path(name))
-        with closing(open_store(Path(name), has_values=has_values)) as store:
-            yield store
+        yield Path(name)
 
 
 def _build(survey: Survey, directory: Path) -> None:

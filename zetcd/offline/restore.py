@@ -6,25 +6,27 @@ even if the directory is a symbolic link or a mount point.
 
 from __future__ import annotations
 
+import hashlib
 import shutil
 from collections.abc import Callable
 from contextlib import closing, suppress
 from functools import partial
 from itertools import chain
 from pathlib import Path
-from typing import Final
+from typing import Final, NamedTuple
 
 from msgspec.structs import replace
 
 from zetcd.common.go_text import size_text
 from zetcd.common.keys.encryption import keys_of_environment
+from zetcd.common.revisions import MOVE, Recovery
 from zetcd.config import Config
 from zetcd.config.sections import MIB
 from zetcd.config.tree import QUOTA_BYTES_DEFAULT
 from zetcd.core.apply import Identity, initialise
 from zetcd.core.apply.tables import make_standby, mark_schema, save_encryption_keys
 from zetcd.core.checkpoint.checkpoint_format import CheckpointInfo
-from zetcd.core.etcd_snapshot import Import, ImportOptions
+from zetcd.core.etcd_snapshot import Import
 from zetcd.core.etcd_snapshot.bolt import BoltReader
 from zetcd.core.etcd_snapshot.importing import Rows
 from zetcd.core.etcd_snapshot.members import member_ids_of
@@ -37,11 +39,11 @@ from zetcd.messages.raft import (
     HardState,
     HistoryOrigin,
     HistoryState,
-    SnapshotMetadata,
 )
 from zetcd.messages.storage import StorageAppend
 from zetcd.offline.job_thread import JobThread, batches_of
 from zetcd.offline.new_history import HistoryDigest, content_digest, restored_history
+from zetcd.offline.recovery import Outcome, recover_restored
 from zetcd.runtime.files.checkpoints import CheckpointFiles
 from zetcd.runtime.files.durable import OSFileSystem
 from zetcd.runtime.files.given_directories import prepare_directory
@@ -60,14 +62,21 @@ from zetcd.telemetry.progress import Progress, no_progress
 _FILESYSTEM_ENTRIES: Final = ("lost+found",)
 
 
+class Restored(NamedTuple):
+    """The result of restoring a member."""
+
+    checkpoint: CheckpointInfo
+    outcome: Outcome
+
+
 def restore(
     config: Config,
     reader: BoltReader,
-    options: ImportOptions,
+    recovery: Recovery,
     origin: HistoryOrigin = HistoryOrigin.RESTORED,
     progress: Progress = no_progress,
-) -> CheckpointInfo:
-    """Populate a member's directories from a snapshot file and return the description of its checkpoint.
+) -> Restored:
+    """Populate a member's directories from a snapshot file.
 
     Raises:
         DataDirMismatch: one of the member's directories is unusable or not empty.
@@ -76,14 +85,14 @@ def restore(
     """
 
     def fill(tables: Path) -> LmdbBackend:
-        return _import_snapshot(config, tables, reader, options, progress=progress)
+        return _import_snapshot(config, tables, reader, progress=progress)
 
-    return make_member(config, fill, origin, progress=progress)
+    return make_member(config, fill, origin, recovery=recovery, progress=progress)
 
 
 def restore_standby(
     config: Config, reader: BoltReader, progress: Progress = no_progress
-) -> CheckpointInfo:
+) -> Restored:
     """Restore a snapshot for a standby member that will replicate from the snapshot's source cluster.
 
     This function can also raise the same exceptions as `restore`.
@@ -102,7 +111,7 @@ def restore_standby(
         )
 
     def fill(tables: Path) -> LmdbBackend:
-        return _import_snapshot(config, tables, reader, ImportOptions(), source, progress=progress)
+        return _import_snapshot(config, tables, reader, source, progress=progress)
 
     return make_member(config, fill, progress=progress)
 
@@ -113,9 +122,10 @@ def make_member(
     origin: HistoryOrigin = HistoryOrigin.RESTORED,
     parent: int = 0,
     *,
+    recovery: Recovery = MOVE,
     progress: Progress = no_progress,
-) -> CheckpointInfo:
-    """Create the data files for a member of a new cluster and return the description of its checkpoint.
+) -> Restored:
+    """Create the data files for a member of a new cluster.
 
     Args:
         config: the member's configuration.
@@ -123,6 +133,7 @@ def make_member(
             the new cluster's initial members.
         origin: how the new cluster history originated.
         parent: the id of the history that the data came from, or 0 if unknown.
+        recovery: what happens to the revision, the history and the leases.
         progress: receives the progress of each step.
 
     Raises:
@@ -143,9 +154,14 @@ def make_member(
         tables = data_dir / "tables"
         tables.mkdir(mode=0o700)
         with closing(fill(tables)) as backend:
+            outcome = recover_restored(backend, recovery)
             info, digest = _checkpoint(config, backend, progress)
+        if outcome.has_ended_leases:
+            # Members whose leases can still be renewed, such as those that an earlier release restored, must not join.
+            digest = hashlib.sha256(digest + b"ended leases").digest()
         revision = info.description.revision
-        _log(config, info.snapshot, revision, restored_history(origin, digest, parent))
+        above = outcome.known if recovery.bump is None else 0
+        _log(config, info, above, restored_history(origin, digest, parent))
         shutil.rmtree(tables)
         how = f"{origin.name.lower()} at revision {revision},"
         stamp_new(MemberDirectories(data_dir, wal_dir), how)
@@ -158,7 +174,7 @@ def make_member(
         for directory in (wal_dir, data_dir):
             _clear(directory, is_made=directory in made)
         raise
-    return info
+    return Restored(info, outcome)
 
 
 def _check_empty(path: Path, key: str) -> None:
@@ -196,7 +212,6 @@ def _import_snapshot(
     config: Config,
     tables: Path,
     reader: BoltReader,
-    options: ImportOptions,
     source: tuple[int, ...] = (),
     *,
     progress: Progress,
@@ -215,7 +230,7 @@ def _import_snapshot(
             transaction.convert(has_checksums=True)
             if keys is not None:
                 save_encryption_keys(transaction, (keys.current,))
-        importing = Import(reader, backend, options)
+        importing = Import(reader, backend)
         with closing(JobThread[list[Pair]]()) as thread:
             importing.compress = partial(_compressed, thread) if thread.has_thread else iter
             while (state := importing.step()) is None:
@@ -274,12 +289,13 @@ def size_note(store_bytes: int, file_bytes: int, quota: int | None = None) -> st
     )
 
 
-def _log(config: Config, snapshot: SnapshotMetadata, revision: int, history: HistoryState) -> None:
+def _log(config: Config, info: CheckpointInfo, recovers_above: int, history: HistoryState) -> None:
     """Create a log that starts after the checkpoint, as if the checkpoint had been received from a leader.
 
     The log must not contain the bootstrap entries. If it did, a member added later would receive those entries instead
     of the checkpoint and would be missing the restored data.
     """
+    snapshot, revision = info.snapshot, info.description.revision
     storage = open_log(
         OSFileSystem(),
         config.wal_dir,
@@ -291,7 +307,9 @@ def _log(config: Config, snapshot: SnapshotMetadata, revision: int, history: His
     )
     try:
         state = HardState(term=BOOTSTRAP_TERM, vote=0, commit=snapshot.index)
-        log_identity = replace(storage.log_identity, restored_revision=revision)
+        log_identity = replace(
+            storage.log_identity, restored_revision=revision, recovers_above=recovers_above
+        )
         storage.append(
             [
                 StorageAppend(

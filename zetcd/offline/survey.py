@@ -150,6 +150,11 @@ class Survey:
         """Whether the member's store is usable and has applied at least one entry."""
         return any(each.source is RecoverySource.STORE and each.index for each in self._stores)
 
+    @property
+    def next_term(self) -> Term:
+        """A term that none of the member's files has reached."""
+        return max(self.term, self.recovery.recoverable.term) + 1
+
     def close(self) -> None:
         for each in (self.log, *self.runs.values()):
             if each is not None:

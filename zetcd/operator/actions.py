@@ -6,16 +6,12 @@ An action on an object takes effect only if the object's uid has not changed sin
 from __future__ import annotations
 
 from enum import StrEnum
-from typing import Final
 
 from msgspec import Struct
 
-from zetcd.common.revisions import DEFAULT_BUMP
 from zetcd.messages.cluster import AlarmMember
 from zetcd.operator.spec import Json, Restore, Template
 from zetcd.operator.world import Claim, Orphan, Pod, Record
-
-BUMP: Final = DEFAULT_BUMP
 
 
 class Action(Struct, frozen=True):
@@ -111,8 +107,8 @@ class CreateJob(Action, frozen=True):
     claim: Claim
     template: Template
     restore: Restore
-    #: The amount to add to the restored revision so that clients never see a revision number reused.
-    bump: int = BUMP
+    #: The highest revision that the running members report, which the restored cluster must exceed.
+    above: int = 0
 
 
 class CreateCheck(Action, frozen=True):

@@ -8,6 +8,7 @@ from typing import Final, NamedTuple
 import msgspec
 
 from zetcd.common.durations import parse_duration
+from zetcd.common.revisions import DEFAULT_BUMP, Recovery
 from zetcd.operator import names as paths
 from zetcd.operator.actions import CreateCheck, CreateJob, CreatePod
 from zetcd.operator.member_config import config_of
@@ -21,7 +22,7 @@ from zetcd.operator.names import (
     key_of,
 )
 from zetcd.operator.placement import placement_of
-from zetcd.operator.spec import Backup, Json, SecretName, Spec, Template
+from zetcd.operator.spec import Backup, Json, SecretName, Spec, Template, release_of
 from zetcd.operator.world import ARCHIVE_CHECK, Claim
 
 #: The fields of `Claim` that are stored as annotations.
@@ -226,8 +227,7 @@ def job_pod(owner: Owner, order: CreateJob) -> Json:
         f"--initial-cluster={member}={url}",
         f"--initial-advertise-peer-urls={url}",
         f"--initial-cluster-token={order.claim.incarnation}",
-        f"--bump-revision={order.bump}",
-        "--mark-compacted",
+        *_revision_flags(order),
     ]
     once = ["sh", "-c", _RESTORE_ONCE, "sh"]
     if source.survivor:
@@ -238,6 +238,8 @@ def job_pod(owner: Owner, order: CreateJob) -> Json:
             f"--data-dir={paths.DATA_PATH}",
             "--min-index=1",
         ]
+        if order.restore.bump_revision is not None:
+            command.append(f"--bump-revision={order.restore.bump_revision}")
     elif source.snapshot:
         file = pod.mounted_path(source.snapshot, source.claim)
         command = [*once, "zetcdutl", "snapshot", "restore", file, *founder]
@@ -250,9 +252,21 @@ def job_pod(owner: Owner, order: CreateJob) -> Json:
         options |= {"to-time": at.time, "to-revision": str(at.revision or ""), "to-mark": at.mark}
         given = [f"--{key}={value}" for key, value in options.items() if value]
         pod.configure_backup(source.identity, backup)
-        command = [*once, "zetcd", "backup", "restore", *given, "--above-archive", *founder]
+        given += ["--above-archive"] if "--mark-compacted" in founder else []
+        command = [*once, "zetcd", "backup", "restore", *given, *founder]
     job = pod.container(MAIN_CONTAINER, command, source.credentials)
     return pod.job(owner.names.job, order.restore.id, job)
+
+
+def _revision_flags(order: CreateJob) -> list[str]:
+    """Return the flags that decide the revision and the leases of a restore."""
+    bump = order.restore.bump_revision
+    if bump is None:
+        if release_of(order.template.version) >= (0, 13):
+            return [f"--above-revision={order.above}"]
+        # Earlier releases raise the revision only if they are told how far.
+        bump = Recovery(DEFAULT_BUMP, order.above).increase(0, 0.0)
+    return [f"--bump-revision={bump}", *(["--mark-compacted"] if bump else [])]
 
 
 def check_pod(owner: Owner, order: CreateCheck) -> Json:

@@ -173,6 +173,8 @@ class Restore(SpecPart, frozen=True):
     id: str
     source: Source = field(default=Source(), name="from")
     at: Point = Point()
+    #: The amount to add to the revision, or None to let the restore choose. With 0, history and leases stay too.
+    bump_revision: int | None = None
 
 
 class Spec(SpecPart, frozen=True):

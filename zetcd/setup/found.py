@@ -25,7 +25,7 @@ from zetcd.backup.repository import ArchiveKeys, StoredArchive
 from zetcd.backup.restore import restore
 from zetcd.backup.stores.age_keys import Identities
 from zetcd.backup.stores.object_store import ObjectStore
-from zetcd.common.revisions import DEFAULT_BUMP
+from zetcd.common.revisions import Recovery
 from zetcd.config import Config
 from zetcd.config.loading import contains_log
 from zetcd.core.apply import Identity
@@ -233,7 +233,7 @@ def _make_empty(config: Config) -> None:
             users.save_user(User("root", roles=("root",)))
             users.save_state(AuthState(is_enabled=True))
         store.bootstrap(
-            Identity(config.cluster_id(), config.member_id()), initial_members_of(config), 0
+            Identity(config.cluster_id(), config.member_id()), initial_members_of(config)
         )
         return store.backend
 
@@ -261,13 +261,17 @@ def _plan_restore(
         raise SetupError(text, ExitCode.DATA_DIR)
     secret = recovery.read_archived_secret(store, own[-1], order.recovery_file)
     _require_stopped(access, order)
-    point, above = _find_point(archive, order, there), catalog.highest_revision(there, print_line)
+    point, above = _find_point(archive, order, there), catalog.highest_revision(there)
 
     def make_data() -> None:
         host.write(host.directory / _SELECTION_NAME, order.selection, FileMode.ADMINISTRATOR)
-        revision = restore(archive, point, config, DEFAULT_BUMP, progress, above=above)
+        outcome = restore(archive, point, config, Recovery(above=above), progress)
         end = f"The archive ends at {time_text(last)}." if (last := last_time(archive)) else ""
-        print_line(f"  restored revision {revision} of cluster {archive.name}. {point.note or end}")
+        print_line(
+            f"  restored revision {outcome.revision} of cluster {archive.name}. {point.note or end}"
+        )
+        for note in outcome.notes(can_repeat=False):
+            print_line(f"  {note}")
 
     restores = deposits[-1].restores + 1
     return replace(secret, archive=access, cluster_id=0, restores=restores), make_data

@@ -27,7 +27,9 @@ PAUSE_SECONDS = 3
 #: Number of checks that must find a majority of members without data. One check is not enough, because this state also
 #: occurs briefly during bootstrap.
 CHECKS = 10
-POINT = re.compile(r"--cluster [-0-9a-f]+ --to-entry \d+( --to-revision \d+)? --bump-revision \d+")
+POINT = re.compile(
+    r"--cluster [-0-9a-f]+ --to-entry \d+( --to-revision \d+)?( --bump-revision \d+)?"
+)
 
 
 def say(text):
@@ -222,7 +224,9 @@ def at(point, command):
     """Return the restore command, modified to restore exactly the given point."""
     if not point:
         return command
-    replaced = ("--to-", "--cluster=", "--above-archive", "--bump-revision=")
+    replaced = ("--to-", "--cluster=", "--above-archive")
+    if "--bump-revision" in point:
+        replaced += ("--bump-revision=",)
     return [each for each in command if not each.startswith(replaced)] + point.split()
 
 

@@ -177,9 +177,14 @@ resources: {{ include "zetcd.sidecarResources" . }}
 {{- define "zetcd.restoreContainer" -}}
 {{- $restore := .Values.restore }}
 {{- $snapshot := $restore.snapshot | ternary "/var/lib/zetcd/snapshot.db" "" }}
+{{- $bump := $restore.bumpRevision }}
+{{- /* Releases before 0.13.0 raise the revision only if they are told to. */}}
+{{- $release := .Values.image.tag | regexFind "^v?(0|[1-9][0-9]{0,2})\\.(0|[1-9][0-9]{0,2})\\b" }}
+{{- if and (kindIs "invalid" $bump) $release (semverCompare "<0.13" $release) }}{{ $bump = 1000000000 }}{{ end }}
 {{- $command := list "zetcdutl" "snapshot" "restore" $snapshot }}
 {{- if $restore.archive }}
-  {{- $command = list "zetcd" "backup" "restore" (print "--from=" $restore.archive) "--above-archive" }}
+  {{- $command = list "zetcd" "backup" "restore" (print "--from=" $restore.archive) }}
+  {{- if $bump }}{{ $command = append $command "--above-archive" }}{{ end }}
   {{- with $restore.revision }}{{ $command = append $command (printf "--to-revision=%d" (int64 .)) }}{{ end }}
   {{- with $restore.time }}{{ $command = append $command (print "--to-time=" .) }}{{ end }}
   {{- with $restore.mark }}{{ $command = append $command (print "--to-mark=" .) }}{{ end }}
@@ -193,9 +198,12 @@ name: restore
 - --initial-advertise-peer-urls={{ include "zetcd.url" (list . "$(POD_NAME)" 2380) }}
 - --initial-cluster={{ include "zetcd.initialCluster" . }}
 - --initial-cluster-token={{ include "zetcd.name" . }}
-# Clients may have seen later revisions than the backup has.
-- --bump-revision=1000000000
+{{- if not (kindIs "invalid" $bump) }}
+- --bump-revision={{ int64 $bump }}
+{{- end }}
+{{- if $bump }}
 - --mark-compacted
+{{- end }}
 {{- end }}
 {{ include "zetcd.archiveContainer" . }}
 resources: {{ include "zetcd.restoreResources" . }}

@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import contextlib
 import signal
+import time
 from pathlib import Path
 
 import pytest
@@ -12,8 +13,8 @@ from tests.integration.cluster import PATIENCE_SECONDS
 from tests.integration.launcher.calls import client_of, everything, names, put
 from tests.integration.launcher.members import READY, Member, cluster_arguments, start_again
 from tests.wording import mentions
+from zetcd.common.revisions import clock_floor
 from zetcd.gateway.etcd.proto import rpc_pb2 as pb
-from zetcd.offline.lone_member import BUMP_REVISION
 
 pytestmark = [pytest.mark.integration, pytest.mark.timeout(300)]
 
@@ -53,12 +54,14 @@ def test_a_survivor_goes_on_alone_and_takes_in_new_members(tmp_path: Path) -> No
         for member in members:
             member.end(signal.SIGKILL)
 
+    floor = clock_floor(time.time())
     with start_again(directories[0], [*arguments[0], FLAG]) as survivor:
         survivor.wait_for(DONE)
         survivor.wait_for(READY)
         assert everything(urls[0]) == before
-        assert put(urls[0], b"since") == revision + BUMP_REVISION + 1
-        assert watch_from(urls[0], revision + 5).compact_revision == revision + BUMP_REVISION
+        first = put(urls[0], b"since") - 1
+        assert floor <= first <= clock_floor(time.time())
+        assert watch_from(urls[0], revision + 5).compact_revision == first
         assert names(urls[0]) == ["infra0"]
 
         # When a lost member comes back, it learns that it has been removed and shuts down.

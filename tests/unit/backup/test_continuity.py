@@ -81,7 +81,7 @@ def test_a_restore_does_not_choose_a_history_that_began_empty_after_another(tmp_
     assert not (tmp_path / "new").exists()
 
     restore += ("--cluster", LATER, "--above-archive")
-    assert "requires --bump-revision" in run(*restore).stderr
+    assert "with --bump-revision 0" in run(*restore, "--bump-revision", 0).stderr
     done = run(*restore, "--bump-revision", 20, "--mark-compacted")
     assert (done.exit_code, "is unknown" in done.stderr) == (0, False)
     (checkpoint,) = (tmp_path / "new").rglob("*.checkpoint")

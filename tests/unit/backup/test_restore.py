@@ -15,6 +15,7 @@ from zetcd.backup.points import RestoreTarget, find
 from zetcd.backup.replay import ArchiveReplay
 from zetcd.backup.restore import restore
 from zetcd.backup.verify import verify
+from zetcd.common.revisions import MOVE, Recovery
 from zetcd.config.loading import bootstrap_config_from_table
 from zetcd.core.apply.tables import load_conf_state, load_leases, load_members
 from zetcd.core.archive.times import parse_time
@@ -180,9 +181,9 @@ def test_a_new_cluster_begins_with_the_keys_and_without_the_members(
         }
     )
     point = find(stored, RestoreTarget())
-    assert restore(stored, point, config, 1000, ignored) == history.revision
+    assert restore(stored, point, config, Recovery(1000), ignored).revision == history.revision
     with pytest.raises(DataDirMismatch, match="not empty"):
-        restore(stored, point, config, 0, ignored)
+        restore(stored, point, config, MOVE, ignored)
     (name,) = (tmp_path / "new/member/snap").glob("*.checkpoint")
     (tmp_path / "look").mkdir()
     (tmp_path / "look/data.mdb").write_bytes(name.read_bytes())

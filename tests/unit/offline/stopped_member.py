@@ -12,7 +12,7 @@ from tests.doubles.backend import MemoryBackend
 from tests.unit.offline.check.member_files import MEMBER_ID, MemberFiles, entry
 from zetcd.commands.zetcdutl.files import open_snapshot
 from zetcd.commands.zetcdutl.main import run
-from zetcd.core.etcd_snapshot import Import, ImportOptions
+from zetcd.core.etcd_snapshot import Import
 from zetcd.core.raft.lone_member import conf_after
 from zetcd.core.raft.membership import bootstrap_entries
 from zetcd.errors import ExitCode
@@ -81,7 +81,7 @@ def exported_revision(files: MemberFiles, *flags: str) -> int:
     assert [each.name for each in file.parent.iterdir()] == ["saved.db"]
     assert files.contents() == before
     with open_snapshot(file, verifies=True, needs_digest=True) as reader:
-        importing = Import(reader, MemoryBackend(), ImportOptions())
+        importing = Import(reader, MemoryBackend())
         while (state := importing.step()) is None:
             pass
     return state.current_revision

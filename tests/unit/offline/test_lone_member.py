@@ -11,18 +11,35 @@ import pytest
 from tests.doubles.backend import MemoryBackend
 from tests.ports import free_port
 from tests.unit.offline.check.member_files import CLUSTER_ID, MEMBER_ID, MemberFiles, entry
-from tests.unit.offline.stopped_member import MEMBERS, files_of, log_of, members_of, refusal, whole
+from tests.unit.offline.stopped_member import (
+    MEMBERS,
+    files_of,
+    log_of,
+    members_of,
+    refusal,
+    surveyed,
+    whole,
+)
 from tests.wording import mentions
 from zetcd.commands.zetcdutl.main import run
+from zetcd.common.revisions import Recovery, clock_floor
 from zetcd.core.apply import Applier, ApplierOptions, Identity, initialise
+from zetcd.core.apply.tables import load_leases
 from zetcd.core.lease import Lessor
+from zetcd.core.mvcc.state import load_state
 from zetcd.errors import DataDirMismatch, ExitCode, ForceRefused, NothingToRestore, WalCorruption
 from zetcd.messages.cluster import Member
 from zetcd.messages.kv import PutRequest
+from zetcd.messages.lease import LeaseGrantRequest
 from zetcd.messages.raft import ConfState, LogIdentity
 from zetcd.offline.check import CheckOptions, CheckResult, check_member
-from zetcd.offline.lone_member import BUMP_REVISION, ForcedCluster, force_single_member
+from zetcd.offline.lone_member import ForcedCluster, force_single_member
+from zetcd.offline.rebuild import open_recoverable_data
+from zetcd.runtime.files.durable import OSFileSystem
+from zetcd.runtime.files.history_file import read_history
 from zetcd.runtime.files.runtime_directory import DataDirectory
+
+NOW = 1_800_000_000
 
 
 @pytest.mark.slow
@@ -47,9 +64,12 @@ def test_it_is_alone_with_everything_that_it_had(tmp_path: Path, applied: int) -
 
 @pytest.mark.parametrize(
     ("flags", "bump"),
-    [([], BUMP_REVISION), (["--bump-revision=7"], 7), (["--bump-revision=0"], 0)],
+    [([], clock_floor(NOW) - 17), (["--bump-revision=7"], 7), (["--bump-revision=0"], 0)],
 )
-def test_the_revision_is_raised_and_compacted_unless_told_not_to(tmp_path, flags, bump):
+def test_the_revision_is_raised_and_compacted_unless_told_not_to(
+    tmp_path, flags, bump, monkeypatch
+):
+    monkeypatch.setattr("time.time", lambda: NOW)
     files = files_of(tmp_path, log_of(*MEMBERS))
     assert run(["force-new-cluster", f"--data-dir={files.paths.data_dir}", *flags]) == ExitCode.OK
     backend = MemoryBackend()
@@ -161,3 +181,43 @@ def test_the_command_says_what_it_did(tmp_path: Path, capsys: pytest.CaptureFixt
     )
     assert run(command) == ExitCode.OK
     assert "already the only member of its cluster; no changes were made" in capsys.readouterr().out
+
+
+def leased(tmp_path: Path, applied: int) -> MemberFiles:
+    """Return a survivor at revision 18 whose last two entries take a lock."""
+    log = log_of(*MEMBERS)
+    log += [entry(20, LeaseGrantRequest(60, 7)), entry(21, PutRequest(b"lock", lease=7))]
+    files = files_of(tmp_path, log)
+    files.write_store(log[:applied])
+    return files
+
+
+def revision_and_ended_leases(files: MemberFiles, scratch: Path) -> tuple[int, list[bool]]:
+    with open_recoverable_data(files.paths, scratch, print) as store, store.read() as transaction:
+        ended = [each.is_inherited for each in load_leases(transaction)]
+        return load_state(transaction).current_revision, ended
+
+
+@pytest.mark.slow
+@pytest.mark.parametrize("applied", [5, 21])
+@pytest.mark.parametrize("bump", [0, 1000])
+def test_any_bump_ends_the_leases(tmp_path: Path, applied: int, bump: int) -> None:
+    files = leased(tmp_path, applied)
+    made = force_single_member(files.paths, Recovery(bump))
+    assert ("1 leased key" in " ".join(made.notes)) == bool(bump)
+    assert members_of(files) == ConfState((MEMBER_ID,))
+    assert revision_and_ended_leases(files, tmp_path) == (18 + bump, [bool(bump)])
+    assert check_member(files.paths).verdict is not CheckResult.CORRUPT
+
+
+@pytest.mark.slow
+def test_a_force_that_was_interrupted_after_its_checkpoint_can_be_repeated(tmp_path: Path) -> None:
+    files = leased(tmp_path, 21)
+    before = {each: each.read_bytes() for each in files.segments()}
+    force_single_member(files.paths, Recovery(1000))
+    for path, content in before.items():
+        path.write_bytes(content)
+    assert surveyed(files).term < read_history(OSFileSystem(), str(files.paths.wal_dir)).term
+    force_single_member(files.paths, Recovery(1000), min_index=21)
+    assert members_of(files) == ConfState((MEMBER_ID,))
+    assert revision_and_ended_leases(files, tmp_path) == (2018, [True])

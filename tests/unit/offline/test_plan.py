@@ -2,13 +2,10 @@
 
 from __future__ import annotations
 
-from datetime import UTC, datetime
-
 import pytest
 from msgspec.structs import replace
 
 from zetcd.errors import InvalidArgument
-from zetcd.health.survivor import BUMP_REVISION, revision_increase
 from zetcd.messages.recovery import Recoverable
 from zetcd.offline.candidates import Candidate, Candidates, merge_candidates
 from zetcd.offline.plan import ArchiveEnd, Kinship, Obstacles, Remedy, advise, plan_for, propose
@@ -98,12 +95,6 @@ def test_a_chosen_copy_names_all_that_it_loses():
     assert summary(plan_for("x", cluster(*OLD), folders)) == (Remedy.RESTORE, "x", "c")
     with pytest.raises(InvalidArgument, match="c, b, a, x"):
         plan_for("d", cluster(*OLD), folders)
-
-
-def test_a_second_recovery_begins_above_the_revisions_of_the_first():
-    now = datetime(2027, 1, 1, tzinfo=UTC).timestamp()
-    assert revision_increase(now + 60) >= revision_increase(now) + 60 * 10_000
-    assert revision_increase(0) == BUMP_REVISION
 
 
 def test_no_plan_empties_a_contradicting_member_before_it_has_reported():

@@ -6,6 +6,7 @@ import re
 import shlex
 import shutil
 import socket
+import time
 from pathlib import Path
 
 import msgspec
@@ -16,6 +17,7 @@ from tests.unit.offline.check.member_files import MEMBER_ID
 from tests.unit.offline.stopped_member import MEMBERS, files_of, log_of, members_of
 from zetcd.commands.recovery.commands import recover_command
 from zetcd.commands.recovery.survivor import survivor_command
+from zetcd.common.revisions import clock_floor
 from zetcd.core.apply.tables import load_members
 from zetcd.core.mvcc.state import load_state
 from zetcd.core.raft.lone_member import successor_id
@@ -147,11 +149,11 @@ def test_the_printed_plan_records_new_addresses_and_its_revision_increase(files,
     plan = CliRunner().invoke(recover_command, sources, catch_exceptions=False)
     assert (plan.exit_code, files.contents()) == (0, before)
     (command,) = map(shlex.split, re.findall(r"(?m)^    zetcd recover (.*)", plan.output))
+    floor = clock_floor(time.time())
     assert CliRunner().invoke(recover_command, command, "y").exit_code == 0
     with open_recoverable_data(files.paths, scratch, print) as store, store.read() as transaction:
         assert sorted(each.peer_urls for each in load_members(transaction).values()) == urls
-        increase = int(command[command.index("--bump-revision") + 1])
-        assert load_state(transaction).current_revision == 17 + increase
+        assert floor <= load_state(transaction).current_revision <= clock_floor(time.time())
 
 
 @pytest.mark.slow

@@ -15,10 +15,11 @@ from tests.unit.offline.machines import LIMITED, machine
 from zetcd.commands.zetcdutl.files import open_snapshot
 from zetcd.commands.zetcdutl.main import run
 from zetcd.common.go_text import size_text
+from zetcd.common.revisions import MOVE
 from zetcd.config.loading import bootstrap_config_from_table
 from zetcd.config.sections import GIB, MIB
 from zetcd.core.apply import Identity, initialise
-from zetcd.core.etcd_snapshot import Import, ImportOptions
+from zetcd.core.etcd_snapshot import Import
 from zetcd.core.mvcc.state import save_state
 from zetcd.errors import ExitCode
 from zetcd.health.quota.disarm import DISARM_PERCENT
@@ -33,12 +34,8 @@ from zetcd.runtime.lmdb.backend import LmdbBackend
 
 #: For each set of options, the start of the digests of the history and of the checkpoint's content that 0.10.0 wrote.
 RELEASED = {
-    "": ("73bdbad024bbbb4349ea6c2e", "5023962e079746e3a8c3ee3b"),
+    "--bump-revision=0": ("73bdbad024bbbb4349ea6c2e", "5023962e079746e3a8c3ee3b"),
     "--standby": ("47c492efc9d649334d392477", "9fadbe9aac12638328f1f63b"),
-    "--bump-revision=1000 --mark-compacted": (
-        "187cdabe720b6b30dc3444af",
-        "5e5fa2641bcff336bdfdfe62",
-    ),
 }
 
 
@@ -94,7 +91,10 @@ def store_of(data: Path):
 
 @pytest.mark.parametrize(
     ("options", "kind"),
-    [*((each, "unlimited") for each in RELEASED), *(("", each) for each in LIMITED)],
+    [
+        *((each, "unlimited") for each in RELEASED),
+        *(("--bump-revision=0", each) for each in LIMITED),
+    ],
 )
 def test_the_digests_are_those_of_earlier_releases(file, tmp_path, options, kind):
     data = tmp_path / "data"
@@ -112,14 +112,14 @@ def test_a_store_whose_pages_are_copied_is_hashed_too(tmp_path):
         backend = LmdbBackend(tables, map_bytes=GIB)
         initialise(backend, Identity(1, 1), MEMBERS)
         with open_snapshot(saved(sample(), tmp_path / "saved.db"), verifies=False) as reader:
-            state = next(filter(None, iter(Import(reader, backend, ImportOptions()).step, 0)))
+            state = next(filter(None, iter(Import(reader, backend).step, 0)))
         state.consistent_index, state.applied_term = 2, 1
         with backend.write() as transaction:
             save_state(transaction, state)
             expected.append(content_digest(transaction))
         return backend
 
-    assert make_member(config_of(tmp_path / "data"), fill).description.content is None
+    assert make_member(config_of(tmp_path / "data"), fill).checkpoint.description.content is None
     history = read_history_file(OSFileSystem(), str(tmp_path / "data" / "wal"))[1].history
     assert [history.digest] == expected
 
@@ -128,7 +128,7 @@ def test_the_store_is_read_only_once(file, tmp_path):
     steps = Counter()
     with open_snapshot(file, verifies=False) as reader:
         config = config_of(tmp_path / "data")
-        restore(config, reader, ImportOptions(), progress=lambda what, *_: steps.update([what]))
+        restore(config, reader, MOVE, progress=lambda what, *_: steps.update([what]))
     assert list(steps) == ["importing the records", "writing a checkpoint"]
 
 
@@ -154,7 +154,7 @@ def test_ctrl_c_leaves_nothing(file, tmp_path, step):
             raise KeyboardInterrupt
 
     with pytest.raises(KeyboardInterrupt), open_snapshot(file, verifies=True) as reader:
-        restore(config_of(tmp_path / "data"), reader, ImportOptions(), progress=interrupt)
+        restore(config_of(tmp_path / "data"), reader, MOVE, progress=interrupt)
     assert not list(tmp_path.iterdir())
 
 

@@ -19,6 +19,7 @@ from tests.unit.offline.stopped_member import (
     surveyed,
 )
 from zetcd.commands.zetcdutl.main import run
+from zetcd.common.revisions import MOVE, Recovery
 from zetcd.config import config_from_table
 from zetcd.core.raft.membership import bootstrap_entries
 from zetcd.errors import ExitCode, ForceRefused, WalCorruption
@@ -62,7 +63,7 @@ def put_aside(files, path):
 
 
 def assert_forced_up_to(files, index):
-    assert force_single_member(files.paths, bump=0, min_index=index).recovered.index == index
+    assert force_single_member(files.paths, MOVE, min_index=index).recovered.index == index
     assert members_of(files) == ConfState((MEMBER_ID,))
     assert surveyed(files).is_intact
     assert exported_revision(files) == revision_at(index)
@@ -128,7 +129,7 @@ def test_a_log_that_lost_its_end_is_damaged(tmp_path, members):
     assert part_of(check_member(files.paths), "log").verdict is CheckResult.CORRUPT
     assert surveyed(files).sources == (RecoverySource.DAMAGED_LOG,)
     assert f"--min-index {LAST - 1}" in refusal(files, WalCorruption)
-    assert force_single_member(files.paths, bump=1000, min_index=LAST - 1).recovered
+    assert force_single_member(files.paths, Recovery(1000), min_index=LAST - 1).recovered
     assert surveyed(files).is_intact
     assert exported_revision(files) == LAST - len(members) + 1000
 

@@ -162,6 +162,29 @@ def test_text_from_the_spec_stays_one_argument_of_the_sidecar():
     assert f"--to=s3://{HOSTILE}" in as_the_kubelet_runs_it(sidecar)
 
 
+@pytest.mark.parametrize(
+    ("version", "source", "bump", "flags"),
+    [
+        ("0.13.0", Source(archive="s3://a"), None, ["--above-revision=2000000000"]),
+        ("0.13.0", Source(archive="s3://a"), 0, ["--bump-revision=0"]),
+        ("0.13.0", Source(survivor="main-0"), None, []),
+        ("0.13.0", Source(survivor="main-0"), 0, ["--bump-revision=0"]),
+        (
+            "0.12.0",
+            Source(snapshot="a.db", claim="files"),
+            None,
+            ["--bump-revision=3000000000", "--mark-compacted"],
+        ),
+    ],
+)
+def test_a_restore_job_is_a_recovery_unless_it_is_a_planned_move(version, source, bump, flags):
+    order = Restore("a", source, bump_revision=bump)
+    create = CreateJob(CLAIM, replace(TEMPLATE, version=version), order, above=2 * 10**9)
+    (job,) = manifests.job_pod(OWNER, create)["spec"]["containers"]
+    words = as_the_kubelet_runs_it(job)
+    assert [each for each in words if each.startswith(("--above", "--bump", "--mark"))] == flags
+
+
 def test_a_restore_job_passes_text_as_text_starts_over_and_never_repeats_what_it_finished(tmp_path):
     order = Restore("a", Source(archive="s3://bucket"), Point(mark=HOSTILE))
     (job,) = manifests.job_pod(OWNER, CreateJob(CLAIM, TEMPLATE, order))["spec"]["containers"]

@@ -377,7 +377,8 @@ def test_a_restore_that_fails_stops_no_member_and_no_repair(run):
 def test_a_restore_from_elsewhere_passes_the_present_revision(run):
     run.model.served.writes = 2_000_000_000
     run.edit(restore=Restore("import", Source(snapshot="etcd.db", claim="files")))
-    assert [each.bump for each in actions_until(run, kind=a.CreateJob)] == [3_000_000_000]
+    (job,) = actions_until(run, kind=a.CreateJob)
+    assert job.above > 2_000_000_000
 
 
 def test_a_failed_restore_names_fields_of_the_spec_and_not_flags(run):

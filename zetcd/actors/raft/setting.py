@@ -6,16 +6,21 @@ import random
 from typing import Final
 
 from zetcd.config import Config
+from zetcd.core.apply.recovery import first_entry
 from zetcd.core.raft.options import RaftOptions
 from zetcd.core.raft.ready import RefusalReason
 from zetcd.errors import LeaderChanged, NoLeader, RequestTooManyRequests, Timeout
+from zetcd.messages.raft import LogIdentity
 
 #: The number of random bits in the initial read round id. This leaves room to increment the id without overflowing 64
 #: bits.
 _ROUND_SEED_BITS: Final = 62
+_NEW_LOG: Final = LogIdentity()
 
 
-def raft_options(config: Config, rng: random.Random, started_ms: int = 0) -> RaftOptions:
+def raft_options(
+    config: Config, rng: random.Random, started_ms: int = 0, log: LogIdentity = _NEW_LOG
+) -> RaftOptions:
     """Build the raft core's options from the configuration.
 
     Read round ids start at a random value. Otherwise, a member that has lost its data directory could mistake a delayed
@@ -45,6 +50,7 @@ def raft_options(config: Config, rng: random.Random, started_ms: int = 0) -> Raf
         defers_commit_updates=True,
         history_id=config.start_id,
         started_ms=started_ms,
+        first_entry=first_entry(log, started_ms / 1000),
     )
 
 

@@ -32,9 +32,9 @@ from zetcd.commands.backup.options import (
 from zetcd.commands.flag_commands import FlagCommand
 from zetcd.commands.json_option import json_option
 from zetcd.commands.zetcdutl.new_member import (
-    bump_of,
     member_of,
     member_options,
+    recovery_of,
     replacing_link,
     start_instructions,
 )
@@ -44,7 +44,7 @@ if TYPE_CHECKING:
     from zetcd.backup.inspect import KeyRange
     from zetcd.backup.repository import StoredArchive
     from zetcd.backup.revert import RevertResult
-    from zetcd.common.scalars import Revision
+    from zetcd.common.revisions import Recovery
     from zetcd.messages.kv import KeyValue
 
 #: The values of the ``--to-…`` and ``--from-…`` options.
@@ -330,8 +330,8 @@ def export_command(
 @click.option(
     "--above-archive",
     is_flag=True,
-    help="Repeat the --bump-revision increase until the restored cluster's revision is higher than that of "
-    "any cluster in the archive.",
+    help="Repeat an explicit --bump-revision until the revision is higher than that of any cluster in the "
+    "archive. Without --bump-revision, it always is.",
 )
 @with_archive_options
 def restore_command(
@@ -350,15 +350,15 @@ def restore_command(
     """
     from zetcd.backup.catalog import exact_name  # noqa: PLC0415
     from zetcd.backup.points import RestoreTarget, find  # noqa: PLC0415
-    from zetcd.backup.restore import repeated_bump, restore  # noqa: PLC0415
+    from zetcd.backup.restore import restore  # noqa: PLC0415
     from zetcd.core.archive.times import time_text  # noqa: PLC0415
 
-    bump, is_above = bump_of(member), bool(member.pop("above_archive"))
-    if is_above and not bump:
-        raise InvalidArgument("--above-archive requires --bump-revision")
+    recovery, is_above = recovery_of(member), bool(member.pop("above_archive"))
+    if is_above and recovery.is_move:
+        raise InvalidArgument("--above-archive cannot be used with --bump-revision 0")
     if to_entry and (to_time or to_mark):
         raise InvalidArgument("--to-entry cannot be used with --to-time or --to-mark")
-    archive, above = _select_archive(source, is_above=is_above)
+    archive, recovery = _select_archive(source, recovery, is_above=is_above)
     points = {"to_revision": to_revision, "to_time": to_time, "to_mark": to_mark}
     target = target_of("to", points, archive)
     target = replace(target, index=to_entry or target.index)
@@ -367,8 +367,10 @@ def restore_command(
         member["initial_cluster_token"] = f"{archive.name}-{point.token}"
     config = member_of(member)
     with show_progress() as progress, replacing_link(config):
-        revision = restore(archive, point, config, bump, progress, above=above)
-    report_point(target, point, revision)
+        outcome = restore(archive, point, config, recovery, progress)
+    report_point(target, point, outcome.revision)
+    for note in outcome.notes():
+        print_note(note)
     if target == RestoreTarget():
         last_ms = archive.time_of(point.index, archive.recent_contents(point.index))
         when = f"; the most recent change was at {time_text(last_ms)}" if last_ms else ""
@@ -378,27 +380,32 @@ def restore_command(
         # advance, and a recent timestamp may later resolve to a different entry.
         same = f"--cluster {exact_name(archive)} --to-entry {point.index}"
         same += "" if point.revision is None else f" --to-revision {point.revision}"
-        same += f" --bump-revision {repeated_bump(revision, bump, above)}" if is_above else ""
+        same += f" --bump-revision {outcome.increase}" if is_above and recovery.bump else ""
         instead = " and --above-archive" if is_above else ""
         print_note(
             f"when you restore the other members, replace any restore point options{instead} with: {same}"
         )
     click.echo(
-        f"Restored revision {revision} into {config.data_dir} as member {config.member_id():x} of the new "
+        f"Restored revision {outcome.revision} into {config.data_dir} as member {config.member_id():x} of the new "
         f"cluster {config.cluster_id():x}\n{start_instructions(config, with_token=True)}",
         nl=False,
     )
 
 
-def _select_archive(source: ArchiveSource, *, is_above: bool) -> tuple[StoredArchive, Revision]:
-    """Return the selected archive and a revision threshold that the bumped revision must exceed."""
+def _select_archive(
+    source: ArchiveSource, recovery: Recovery, *, is_above: bool
+) -> tuple[StoredArchive, Recovery]:
+    """Return the selected archive, and a recovery that starts above every archived cluster if it should."""
     from zetcd.backup import catalog  # noqa: PLC0415
 
     there = catalog.archives_in(source.store("--from"), source.keys())
     found = catalog.select_archives(there, source.url, source.cluster)
     archive = catalog.newest_history(found, source.url, print_note)
     catalog.reject_empty_start(found, source.url)
-    return archive, catalog.highest_revision(there, print_note) if is_above else 0
+    if is_above or recovery.bump is None:
+        highest = catalog.highest_revision(there, print_note if recovery.bump else None)
+        recovery = recovery._replace(above=max(highest, recovery.above))
+    return archive, recovery
 
 
 COMMANDS: Final = (log_command, get_command, revert_command, export_command, restore_command)

@@ -15,7 +15,6 @@ import structlog
 from zetcd.config import Config
 from zetcd.config.loading import contains_log
 from zetcd.errors import InvalidArgument
-from zetcd.health.survivor import BUMP_REVISION
 from zetcd.runtime.files.durable import OSFileSystem
 from zetcd.runtime.files.etcd_files import refuse_etcd_data
 
@@ -52,7 +51,8 @@ def force_new_cluster(config: Config) -> None:
     if made.recovered is not None:
         log.warning(
             "forced a new cluster: this member is the only one now, and has kept its data",
-            **{"removed-members": made.removed_names(), "revision-raised-by": BUMP_REVISION},
+            **{"removed-members": made.removed_names()},
+            effects="; ".join(made.notes),
             mend="remove the flag, and then use member add to add new members",
         )
     files = OSFileSystem()

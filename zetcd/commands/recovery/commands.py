@@ -11,8 +11,10 @@ from typing import TYPE_CHECKING
 import click
 
 from zetcd.commands.progress_bars import ProgressBars
+from zetcd.commands.recovery.options import recovery_from, recovery_options
 from zetcd.commands.recovery.survivor import config_of, default_source
 from zetcd.commands.setup import DIR_OPTION, on_host
+from zetcd.common.revisions import Recovery
 from zetcd.config.urls import PEER_SCHEMES, parse_url
 from zetcd.errors import ExitCode, ZetcdError, cause_of
 from zetcd.messages.request_text import printable
@@ -79,11 +81,7 @@ def _moves(
     type=click.IntRange(1),
     help="Last log entry that the survivor must have.",
 )
-@click.option(
-    "--bump-revision",
-    type=click.IntRange(1, 10**15),
-    help="Amount by which to increase the revision. Default: one billion.",
-)
+@recovery_options
 @click.option(
     "--moved", multiple=True, metavar="ID=URLS", callback=_moves, help="New peer URLs of a member."
 )
@@ -110,6 +108,7 @@ def recover_command(  # noqa: PLR0913 - one for each option
     moved: tuple[tuple[int, tuple[str, ...]], ...],
     accept_loss: bool,
     bump_revision: int | None,
+    above_revision: int,
     wal_dir: str | None,
     yes: bool,
 ) -> None:
@@ -128,7 +127,7 @@ def recover_command(  # noqa: PLR0913 - one for each option
 
     try:
         if {history, survivor, min_index, bump_revision} == {None} and not (
-            moved or accept_loss or yes
+            moved or accept_loss or yes or above_revision
         ):
             sys.exit(show_plan([source, *others] if source else [], wal_dir, archive, keep))
         if history is None or survivor is None or min_index is None or others or keep or archive:
@@ -137,23 +136,21 @@ def recover_command(  # noqa: PLR0913 - one for each option
                 "a second source. To print a plan, run zetcd recover without options"
             )
         choice = RecoveryChoice(history, survivor, min_index, moved, accept_loss)
-        _recover(
-            config_of(source or default_source(), wal_dir), choice, bump_revision, is_confirmed=yes
-        )
+        recovery = recovery_from(bump_revision, above_revision)
+        _recover(config_of(source or default_source(), wal_dir), choice, recovery, is_confirmed=yes)
     except (ZetcdError, OSError) as error:
         click.echo(f"Error: {cause_of(error)}", err=True)
         sys.exit((isinstance(error, ZetcdError) and error.exit_code) or ExitCode.FAILED)
 
 
 def _recover(
-    config: Config, choice: RecoveryChoice, bump: int | None, *, is_confirmed: bool
+    config: Config, choice: RecoveryChoice, recovery: Recovery, *, is_confirmed: bool
 ) -> None:
-    from zetcd.health.survivor import BUMP_REVISION  # noqa: PLC0415
     from zetcd.offline.check.member_lock import MemberPaths  # noqa: PLC0415
     from zetcd.offline.lone_member import force_single_member  # noqa: PLC0415
     from zetcd.offline.rejoin import RecoveryTask, move_data_aside, task_of  # noqa: PLC0415
 
-    paths, bump = MemberPaths.of_config(config), bump or BUMP_REVISION
+    paths = MemberPaths.of_config(config)
     with ProgressBars() as bars:
         task, end = task_of(config, choice, bars.record)
     if task is RecoveryTask.NOTHING:
@@ -162,9 +159,13 @@ def _recover(
     click.echo(
         f"The cluster will continue from the data of member {choice.survivor:x}.\n"
         "All writes that it lacks will be lost, even if they were acknowledged. If there is an archive, "
-        'it may have them. See "Open the archive" in: zetcd manual backups\n'
-        f"The revision will increase by {bump}, so clients with watches will list their keys again."
+        'it may have them. See "Open the archive" in: zetcd manual backups'
     )
+    if not recovery.is_move:
+        click.echo(
+            "The revision will jump, so watchers will list their keys again, and all leases will expire. If no "
+            "write was lost, --bump-revision 0 keeps revisions, history and leases."
+        )
     if task is RecoveryTask.SURVIVE:
         click.echo(
             f"This member is the survivor, and keeps its data, which ends at index {end.index}."
@@ -178,12 +179,14 @@ def _recover(
         with ProgressBars() as bars:
             forced = force_single_member(
                 paths,
-                bump,
+                recovery,
                 choice.min_index,
                 bars.record,
                 adds_successors=True,
                 moved=dict(choice.moved),
             )
+        for note in forced.notes:
+            click.echo(f"Note: {note}", err=True)
         for each in forced.succeeded:
             click.echo(printable(f"{each.name} must rejoin at {','.join(each.peer_urls)}."))
         click.echo("Done. Start this member before the others.")

@@ -290,12 +290,13 @@ def unheard_text(members: list[Candidate]) -> str:
     )
 
 
-def _limits(kept: Candidate, folders: Sequence[ArchiveEnd]) -> list[str]:
-    from zetcd.offline.plan import bump_for  # noqa: PLC0415
+def _limits(kept: Candidate, others: Sequence[Candidate | ArchiveEnd]) -> list[str]:
+    from zetcd.offline.plan import missed_revision  # noqa: PLC0415
 
     assert kept.recoverable is not None
-    increase = bump_for(kept, folders, time.time())
-    return ["--bump-revision", str(increase), "--min-index", str(kept.recoverable.index)]
+    above = missed_revision(kept, others)
+    flags = ["--above-revision", str(above)] if above else []
+    return [*flags, "--min-index", str(kept.recoverable.index)]
 
 
 def force_line(kept: Candidate, folders: Sequence[ArchiveEnd] = ()) -> str:
@@ -316,7 +317,7 @@ def recover_line(
     for each in sorted(found.members, key=lambda each: each.id):
         if each.configured_urls:
             command += ["--moved", f"{each.id}={','.join(each.configured_urls)}"]
-    command += _limits(kept, folders)
+    command += _limits(kept, [*found.members, *folders])
     for each in found.members:
         if each.data_dir == str(source.absolute()):
             command += _wal_flags(each)

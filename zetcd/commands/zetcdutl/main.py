@@ -18,29 +18,31 @@ from zetcd.commands.flag_commands import FlagCommand, FlagGroup, GoRange, intege
 from zetcd.commands.flag_parser import Flag, first_word
 from zetcd.commands.output import prepare_streams
 from zetcd.commands.progress_bars import ProgressBars
+from zetcd.commands.recovery.options import recovery_from, recovery_options
 from zetcd.commands.zetcdctl.table import draw
 from zetcd.commands.zetcdutl.files import UnreadableFile, open_snapshot, store_in
 from zetcd.commands.zetcdutl.new_member import (
     DEFAULT_TOKEN,
-    bump_of,
     etcd_data_dir,
     is_named_etcdutl,
     link_other_name,
     member_of,
     member_options,
+    recovery_of,
     replacing_link,
     start_instructions,
 )
 from zetcd.common.go_text import duration_text, os_error_text, parse_duration, size_text
 from zetcd.common.keys.encryption import EXPORT_NOTE, keys_of_environment
-from zetcd.core.etcd_snapshot import ImportOptions, hash_kv, status_of
+from zetcd.common.revisions import DEFAULT_BUMP, FLOOR_MAX, clock_floor
+from zetcd.core.etcd_snapshot import hash_kv, status_of
 from zetcd.errors import ExitCode, InvalidArgument, UnappliedWrites, ZetcdError, cause_of
-from zetcd.health.survivor import BUMP_REVISION, BUMP_REVISION_MAX, revision_increase
 from zetcd.messages.raft import HistoryOrigin
 from zetcd.offline.check.member_lock import MemberPaths
 from zetcd.offline.etcd_source import (
     default_wal_dir,
     has_log,
+    is_just_restored,
     missing_members,
     missing_v2_keys,
     missing_writes,
@@ -245,12 +247,19 @@ def import_command(
 
     Run this command once for each member of the new cluster. SOURCE can be an etcd data directory, the member/snap/db
     file in that directory, or a snapshot file.
+
+    Revisions, history and leases are kept, unless the source may have lost writes: with --skip-wal-check, or if etcd
+    has not run since etcdutl restored it. The import is then a recovery, like snapshot restore.
     """
     directory = source.parents[2] if source.match("member/snap/db") else source
     file = store_in(directory) if directory.is_dir() else source
     if etcd_wal_dir is not None and not has_log(etcd_wal_dir):
         raise InvalidArgument(f"--etcd-wal-dir {etcd_wal_dir} does not contain any etcd WAL files")
-    _check_etcd_log(file, etcd_wal_dir or default_wal_dir(file), is_refused=not skip_wal_check)
+    log = etcd_wal_dir or default_wal_dir(file)
+    _check_etcd_log(file, log, is_refused=not skip_wal_check)
+    is_whole = not (skip_wal_check or (log is not None and is_just_restored(log)))
+    if is_whole and member["bump_revision"] is None and not member["above_revision"]:
+        member["bump_revision"] = 0
     config = member_of(member)
     written = outermost_new(new := Path(config.data_dir), Path(config.wal_dir))
     _restore(file, member, verifies=True, needs_digest=False, origin=HistoryOrigin.IMPORTED)
@@ -300,14 +309,13 @@ def _restore(
     origin: HistoryOrigin = HistoryOrigin.RESTORED,
     is_standby: bool = False,
 ) -> None:
-    bump = bump_of(member)
-    if bump and is_standby:
+    recovery = recovery_of(member)
+    if is_standby and (recovery.bump or recovery.above):
         raise InvalidArgument(
-            "--bump-revision cannot be used with --standby, because a standby preserves the source cluster's "
-            "revisions"
+            "--bump-revision and --above-revision cannot be used with --standby, because a standby preserves the "
+            "source cluster's revisions"
         )
     config = member_of(member)
-    options = ImportOptions(bump_revision=bump, mark_compacted=bump > 0)
     note = ""
     with (
         ProgressBars() as bars,
@@ -317,27 +325,28 @@ def _restore(
         replacing_link(config),
     ):
         if is_standby:
-            info = restore_standby(config, reader, bars.record)
+            info, outcome = restore_standby(config, reader, bars.record)
             note = (
                 "the member was restored as a standby, and will replicate its source cluster as long as the "
                 "replicator (zetcd standby run) is running"
             )
         else:
-            info = restore(config, reader, options, origin, bars.record)
+            info, outcome = restore(config, reader, recovery, origin, bars.record)
             if not needs_digest:
                 note = missing_members(reader, config)
     if origin is HistoryOrigin.IMPORTED:
         record_import(Path(config.data_dir))
     _print_note(size_note(info.store_bytes, reader.data_bytes))
-    if note:
-        _print_note(note)
+    for sentence in filter(None, [note, *outcome.notes()]):
+        _print_note(sentence)
+    revision = outcome.revision + (outcome.increase if recovery.bump else 0)
     warn_if_outside_volume(Path(config.data_dir))
     for each in config.initial_members() if is_named_etcdutl() else ():
         # Scripts and tests for etcdutl wait for this phrase from its log.
         _print_note(f"added member {each.name}")
     sys.stdout.write(
         f"Restored {file} into {config.data_dir}: member {config.member_id():x} of cluster "
-        f"{config.cluster_id():x}, revision {info.description.revision}\n{start_instructions(config)}"
+        f"{config.cluster_id():x}, revision {revision}\n{start_instructions(config)}"
     )
 
 
@@ -400,17 +409,14 @@ def defrag(data_dir: Path, wal_dir: Path | None) -> None:
 @root.command("force-new-cluster")
 @click.option("--data-dir", type=_DIRECTORY, required=True)
 @_WAL_DIR
-@click.option(
-    "--bump-revision",
-    type=click.IntRange(0, BUMP_REVISION_MAX),
-    default=BUMP_REVISION,
-    show_default=True,
-    help="Increase the revision by this amount and compact up to the new revision. If the amount is 0, the "
-    "revision numbers of lost writes will be reused.",
-)
+@recovery_options
 @_MIN_INDEX
 def force_new_cluster(
-    data_dir: Path, wal_dir: Path | None, bump_revision: int, min_index: int
+    data_dir: Path,
+    wal_dir: Path | None,
+    bump_revision: int | None,
+    above_revision: int,
+    min_index: int,
 ) -> None:
     """Turn a stopped member into a single-member cluster.
 
@@ -419,9 +425,10 @@ def force_new_cluster(
     The member retains all data that can be recovered from its files, even if some of the files are damaged. Afterward,
     start the member as usual and add new members.
     """
+    recovery = recovery_from(bump_revision, above_revision)
     with ProgressBars() as bars:
         made = force_single_member(
-            MemberPaths.of_data_dir(data_dir, wal_dir), bump_revision, min_index, bars.record
+            MemberPaths.of_data_dir(data_dir, wal_dir), recovery, min_index, bars.record
         )
     member = f"Member {made.member_id:x}"
     if made.recovered is None:
@@ -438,22 +445,19 @@ def force_new_cluster(
     _print_note(
         f"log entries up to index {made.recovered.index} were recovered from: {', '.join(made.recovered.sources)}"
     )
-    if bump_revision:
-        _print_note(
-            f"the revision will increase by {bump_revision} and earlier revisions will be compacted, so clients "
-            "with watches will need to list their keys again"
-        )
+    for note in made.notes:
+        _print_note(note)
 
 
 @root.command("revision-bump")
-@click.argument("highest", type=click.IntRange(0, BUMP_REVISION_MAX - BUMP_REVISION), default=0)
+@click.argument("highest", type=click.IntRange(0, FLOOR_MAX - DEFAULT_BUMP), default=0)
 def revision_bump(highest: int) -> None:
-    """Print the number to pass to --bump-revision in a recovery.
+    """Print a number to pass to --bump-revision, for example to etcd's own etcdutl.
 
-    The number grows with time, so run this command once and give every member the same result. After an earlier
-    recovery, pass the highest revision that you know of as HIGHEST. The result exceeds it by at least one billion.
+    zetcd's recoveries do not need it. The number grows with time, so give every member the same result. It exceeds
+    HIGHEST, the highest revision that you know of, by at least one billion.
     """
-    click.echo(max(revision_increase(time.time()), highest + BUMP_REVISION))
+    click.echo(max(clock_floor(time.time()), highest + DEFAULT_BUMP))
 
 
 @root.command("dismiss-history")

@@ -16,8 +16,10 @@ import click
 from click.core import ParameterSource
 
 from zetcd.commands.etcd_image import is_in_etcd_image
-from zetcd.commands.flag_commands import FlagOption, GoRange
+from zetcd.commands.flag_commands import FlagOption
 from zetcd.commands.flag_parser import REFUSED
+from zetcd.commands.recovery.options import recovery_from, recovery_options
+from zetcd.common.revisions import Recovery
 from zetcd.config import Config
 from zetcd.config.loading import bootstrap_config_from_table
 from zetcd.config.rules import format_value
@@ -49,16 +51,11 @@ _OPTIONS: Final = (
         help="All members of the new cluster, in the form name=url,name=url. Default: only this member.",
     ),
     _never_empty("--initial-advertise-peer-urls", default=_DEFAULT_PEER_URL, show_default=True),
-    click.option(
-        "--bump-revision",
-        default=0,
-        type=GoRange(0, 2**62),
-        help="Increase the latest revision by this amount, so that clients never see a reused revision number.",
-    ),
+    recovery_options,
     click.option(
         "--mark-compacted",
         is_flag=True,
-        help="Compact up to the bumped revision. This flag and --bump-revision must be used together.",
+        help="Compact up to the bumped revision. As in etcdutl, it goes together with a --bump-revision above 0.",
     ),
 )
 _OF_MEMBER: Final = ("data_dir", "wal_dir", "name", "initial_advertise_peer_urls")
@@ -67,23 +64,24 @@ Decorated = TypeVar("Decorated", bound=Callable[..., object] | click.Command)
 
 
 def member_options(command: Decorated) -> Decorated:
-    """Add the options used by `member_of` and `bump_of`, except for ``--initial-cluster-token``."""
+    """Add the options used by `member_of` and `recovery_of`, except for ``--initial-cluster-token``."""
     for option in reversed(_OPTIONS):
         option(command)
     return command
 
 
-def bump_of(options: dict[str, object]) -> int:
-    """Return the amount by which to bump the revision.
+def recovery_of(options: dict[str, object]) -> Recovery:
+    """Return what the options ask of the revision, the history and the leases.
 
     Raises:
-        InvalidArgument: only one of ``--bump-revision`` and ``--mark-compacted`` was given.
+        InvalidArgument: the options contradict each other.
     """
-    bump, is_marked = options["bump_revision"], bool(options["mark_compacted"])
-    assert isinstance(bump, int)
-    if is_marked != (bump > 0):
+    bump, above = options["bump_revision"], options["above_revision"]
+    assert bump is None or isinstance(bump, int)
+    assert isinstance(above, int)
+    if bool(options["mark_compacted"]) != bool(bump):
         raise InvalidArgument("--mark-compacted and --bump-revision must be used together")
-    return bump
+    return recovery_from(bump, above)
 
 
 def is_named_etcdutl() -> bool:

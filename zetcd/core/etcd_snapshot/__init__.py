@@ -31,7 +31,7 @@ Limits
 """
 
 from zetcd.core.etcd_snapshot.exporting import Export
-from zetcd.core.etcd_snapshot.importing import Import, ImportOptions
+from zetcd.core.etcd_snapshot.importing import Import
 from zetcd.core.etcd_snapshot.status import hash_kv, status_of
 
-__all__ = ["Export", "Import", "ImportOptions", "hash_kv", "status_of"]
+__all__ = ["Export", "Import", "hash_kv", "status_of"]

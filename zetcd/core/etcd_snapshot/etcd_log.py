@@ -80,6 +80,18 @@ def unapplied(files: Iterable[Read], index: int) -> UnappliedEntries:
     return UnappliedEntries(len(changes), snapshot_index > index, max(last_index, snapshot_index))
 
 
+def is_unstarted(files: Iterable[Read]) -> bool:
+    """Return whether the log ``files`` add members in term 1, as etcdutl's restore does, and no leader has followed."""
+    has_members = False
+    for read in files:
+        for kind, entry in _records(read):
+            if kind == _ENTRY:
+                if not _number(entry, 1) or _number(entry, 2) != 1:
+                    return False
+                has_members = True
+    return has_members
+
+
 def v2_requests(files: Iterable[Read], index: int) -> Iterator[dict[int, int | bytes]]:
     """Yield the fields of each v2 API request after ``index`` in the log ``files``."""
     for read in files:

@@ -3,7 +3,6 @@
 from __future__ import annotations
 
 from collections.abc import Callable, Iterator
-from dataclasses import dataclass
 from itertools import islice
 from typing import Final
 
@@ -31,16 +30,6 @@ _STORAGE_VERSION_MAX: Final = (3, 7)
 _REVISION_MAX: Final = 2**63 - 1
 #: A stream of record keys and records.
 Rows = Iterator[tuple[bytes, bytes]]
-
-
-@dataclass(frozen=True, slots=True)
-class ImportOptions:
-    """Options that control how revisions are adjusted during an import."""
-
-    #: The amount to add to the latest revision, so that clients with caches never see a revision reused.
-    bump_revision: int = 0
-    #: Whether to mark the bumped revision as compacted, so that clients watching older revisions are notified.
-    mark_compacted: bool = False
 
 
 def _check_version(reader: BoltReader) -> None:
@@ -100,7 +89,7 @@ class Import:
     Alarms and members are not imported, because they belong to the old cluster.
     """
 
-    def __init__(self, reader: BoltReader, backend: Backend, options: ImportOptions) -> None:
+    def __init__(self, reader: BoltReader, backend: Backend) -> None:
         """Prepare to import from ``reader``.
 
         Raises:
@@ -110,7 +99,6 @@ class Import:
         _check_version(reader)
         self._reader = reader
         self._backend = backend
-        self._options = options
         #: A filter that may compress the records before the store would. Set it before the first step.
         self.compress: Callable[[Rows], Rows] = iter
         self._last = BucketRevision(0, 0)
@@ -160,13 +148,6 @@ class Import:
         finished = self._compact_revision(buckets.FINISHED_COMPACT)
         current = max(1, self._last.main, scheduled, finished)
         compact = max(scheduled, finished)
-        if current + self._options.bump_revision > _REVISION_MAX:
-            raise CorruptSnapshot(
-                f"bumping revision {current} by the requested amount would exceed the maximum revision"
-            )
-        current += self._options.bump_revision
-        if self._options.mark_compacted:
-            compact = current
         return StoreState(
             current_revision=current,
             compact_revision=compact,

@@ -56,8 +56,8 @@ class Lease:
     #: The value of the lessor's promotion counter when the lease's timer was started. If the counter has changed since
     #: then, ``expiry`` and the three fields that follow it are stale.
     promotion: int = 0
-    #: Whether the lease was granted before a standby was forcibly promoted. Such a lease cannot be renewed, because its
-    #: keys may have been lost. This field is replicated.
+    #: Whether the lease was granted before a recovery or a forced promotion. Such a lease cannot be renewed, because
+    #: its keys may have been lost. This field is replicated.
     is_inherited: bool = False
 
     @property

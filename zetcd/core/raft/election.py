@@ -25,6 +25,7 @@ from zetcd.core.raft.quorum import VoteResult
 from zetcd.core.raft.transfer import Cause, Transfer
 from zetcd.messages.node import Role
 from zetcd.messages.raft import (
+    BOOTSTRAP_TERM,
     EntryType,
     ForwardTransfer,
     PreVote,
@@ -363,7 +364,8 @@ def _become_leader(r: Raft) -> None:
     # fit to lead.
     r.fitness.next_transfer_at = r.fitness.now + r.options.election_ticks
     r.fitness.probe_index = 0
-    proposal.append_entries(r, ((EntryType.NORMAL, b""),))
+    data = r.options.first_entry if r.log.last_term == BOOTSTRAP_TERM else b""
+    proposal.append_entries(r, ((EntryType.NORMAL, data),))
     r.term_start = TermStart(r.term, r.log.last_index, r.options.history_id)
     r.old_logs.record_index = r.log.last_index
     # Block membership changes until the new empty entry is committed, because any earlier entry could be an unapplied

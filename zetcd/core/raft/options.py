@@ -101,6 +101,8 @@ class RaftOptions:
     #: The time at which this core started, in milliseconds since the Unix epoch. If the member bootstraps a cluster,
     #: this becomes the start time of the new history.
     started_ms: int = 0
+    #: The data of this member's first entry as leader, if no leader has written to its log.
+    first_entry: bytes = b""
 
     def __post_init__(self) -> None:
         """Validate the options."""

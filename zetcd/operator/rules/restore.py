@@ -12,7 +12,6 @@ from typing import Final
 from msgspec.structs import replace
 
 from zetcd.operator.actions import (
-    BUMP,
     CreateJob,
     DeletePod,
     MarkClaim,
@@ -109,24 +108,13 @@ def _restore_into_new_volume(cluster: Cluster, order: Restore) -> Step:
     if claim.member_id:
         return _switch(cluster, order, f"switch to the data from restore {order.id}", [claim])
     if job is None:
-        start = CreateJob(
-            claim, cluster.template, _with_own_archive(cluster, order), _bump(cluster, order)
-        )
+        above = max((each.response.revision for each in cluster.replicas), default=0)
+        start = CreateJob(claim, cluster.template, _with_own_archive(cluster, order), above)
         return step(State.RESTORING, f"run restore {order.id} on volume {claim.name}", start)
     if job.is_terminating or not job.is_finished or job.exit_code != 0:
         return _job_status(cluster, job)
     mark = MarkClaim(claim, {"member_id": cluster.bootstrap_member_id(claim.member, incarnation)})
     return step(State.RESTORING, job.error or f"restore {order.id} has been prepared", mark)
-
-
-def _bump(cluster: Cluster, order: Restore) -> int:
-    """Return the amount to add to the restored revision so that it exceeds the current revision.
-
-    The restore job can determine the current revision by itself only when restoring from the cluster's own archive.
-    """
-    is_foreign = order.source.snapshot or order.source.archive
-    revisions = [each.response.revision for each in cluster.replicas if is_foreign]
-    return BUMP * (1 + (max(revisions, default=0) + BUMP // 2) // BUMP)
 
 
 def _with_own_archive(cluster: Cluster, order: Restore) -> Restore:
@@ -207,7 +195,9 @@ def force_survivor(cluster: Cluster) -> Step | None:
     if stopping := stop_all(cluster, State.RESTORING, members):
         return stopping
     if job is None:
-        order = Restore(record.restores[-1], Source(survivor=record.survivor))
+        asked = cluster.spec.restore
+        bump = asked.bump_revision if asked and asked.id == record.restores[-1] else None
+        order = Restore(record.restores[-1], Source(survivor=record.survivor), bump_revision=bump)
         start = CreateJob(claim, cluster.template_for(claim), order)
         return step(State.RESTORING, f"make {record.survivor} the only member", start)
     if job.is_terminating or not job.is_finished:

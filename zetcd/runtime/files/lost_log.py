@@ -3,19 +3,16 @@
 from __future__ import annotations
 
 import shlex
-import time
 from pathlib import Path
 
 from zetcd.common.keys.encryption import KEY_FILE_VARIABLE
 from zetcd.config import Config
-from zetcd.health.survivor import revision_increase
 
 
 def lost_log_advice(config: Config) -> str:
     """Return advice that ends with a command, which keeps every entry that the member's files still hold."""
     data_dir, wal_dir = Path(config.data_dir).absolute(), Path(config.wal_dir).absolute()
     command = ["zetcdutl", "force-new-cluster", "--data-dir", str(data_dir), "--min-index", "1"]
-    command += ["--bump-revision", str(revision_increase(time.time()))]
     if config.encryption_key_file:
         command = ["env", f"{KEY_FILE_VARIABLE}={config.encryption_key_file}", *command]
     if wal_dir != data_dir / "wal":

@@ -36,6 +36,6 @@ def seed(source: SourceClient, config: Config, seconds: float) -> None:
         except CorruptSnapshot as error:
             raise SetupError(f"{error.detail}; run this command again") from None
         print_line(f"  import the snapshot ({mebibytes(snapshot.data_bytes)})")
-        info = restore_standby(config, snapshot)
+        info = restore_standby(config, snapshot).checkpoint
     print_line(f"  seeded at revision {info.description.revision}")
     print_line(f"  {size_note(info.store_bytes, snapshot.data_bytes, config.quota_bytes() or 0)}")

@@ -50,7 +50,7 @@ def advice_for(members, folders, keep=None, url=""):
 def test_a_plan_exceeds_the_revisions_of_recoveries_that_the_member_missed(other):
     later = ArchiveEnd("x", Kinship.LATER, 30, revision=10**14)
     said = advice_for((OWN, Candidate("b2", "b", other)), [later], "a")
-    assert 5 + int(re.search(r"--bump-revision (\d+)", said)[1]) == 10**14 + 10**9
+    assert int(re.search(r"--above-revision (\d+)", said)[1]) == 10**14
 
 
 def test_another_machine_is_given_the_same_archive():

@@ -20,12 +20,13 @@ from tests.unit.commands.zetcdutl.etcd_directories import (
     peer_url,
     unpack,
 )
-from tests.unit.core.etcd_snapshot.etcd_records import v2_entry, v2_snapshot
+from tests.unit.core.etcd_snapshot.etcd_records import frame, v2_entry, v2_snapshot
 from tests.wording import mentions
 from zetcd.backup.archiver import _acquire_hold
 from zetcd.commands.etcd_image import IMAGE_VARIABLE
 from zetcd.commands.zetcdutl.main import run
 from zetcd.config import config_from_table
+from zetcd.core.etcd_snapshot.protobuf import number_field
 from zetcd.errors import DataDirMismatch, ExitCode
 from zetcd.offline.check.member_lock import MemberPaths
 from zetcd.runtime.files.etcd_files import refuse_etcd_data
@@ -61,7 +62,22 @@ def test_the_advice_recovers_every_write(capsys) -> None:
 )
 def test_writes_are_left_out_only_on_request_and_with_a_warning(command: str, capsys) -> None:
     assert run([*command.split(), "--data-dir", "new"]) == 0
-    assert "These writes will not be restored" in capsys.readouterr().err
+    said = capsys.readouterr().err
+    assert "These writes will not be restored" in said
+    assert "the revision rises" in said
+
+
+@pytest.mark.parametrize(
+    ("has_served", "flags", "is_recovery"),
+    [(False, [], True), (False, ["--bump-revision=0"], False), (True, [], False)],
+)
+def test_what_etcdutl_has_just_restored_is_a_recovery(etcd, has_served, flags, is_recovery, capsys):
+    (log,) = (etcd / "recovered/member/wal").glob("*.wal")
+    added = frame(2, number_field(1, 1) + number_field(2, 1) + number_field(3, 1))
+    led = frame(2, number_field(2, 2) + number_field(3, 2))
+    log.write_bytes(added + led * has_served)
+    assert run(["import", "recovered", "--data-dir", "new", *flags]) == 0
+    assert ("the revision rises" in capsys.readouterr().err) == is_recovery
 
 
 @pytest.mark.parametrize(("method", "example"), [(b"PUT", "/logged"), (b"DELETE", "/saved")])

@@ -91,7 +91,7 @@ def test_each_member_of_a_cluster_restores_the_same_store(
     for number, name in enumerate("abc", start=1):
         directory = tmp_path / name
         url = f"tcp://127.0.0.1:{number}"
-        assert restored(file, directory, name, url) == 0
+        assert restored(file, directory, name, url, "--bump-revision=0") == 0
         assert directory.stat().st_mode & 0o777 == 0o700
         config = config_from_table(
             {"name": name, "initial-cluster": CLUSTER, "initial-advertise-peer-urls": [url]}

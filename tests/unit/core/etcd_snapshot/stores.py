@@ -5,7 +5,7 @@ from __future__ import annotations
 from tests.doubles.backend import MemoryBackend
 from tests.unit.core.etcd_snapshot.bolt.files import reader_of
 from zetcd.core.apply import Applier, ApplierOptions, Identity, initialise
-from zetcd.core.etcd_snapshot import Export, Import, ImportOptions
+from zetcd.core.etcd_snapshot import Export, Import
 from zetcd.core.lease import Lessor
 from zetcd.core.mvcc.state import StoreState
 from zetcd.messages.cluster import AlarmAction, AlarmRequest, AlarmType, Member
@@ -74,11 +74,9 @@ def exported(history: History) -> bytes:
     return bytes(file)
 
 
-def imported(
-    content: bytes, options: ImportOptions | None = None
-) -> tuple[MemoryBackend, StoreState]:
+def imported(content: bytes) -> tuple[MemoryBackend, StoreState]:
     backend = MemoryBackend()
-    importing = Import(reader_of(content), backend, options or ImportOptions())
+    importing = Import(reader_of(content), backend)
     while (state := importing.step()) is None:
         pass
     return backend, state

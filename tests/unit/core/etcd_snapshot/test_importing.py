@@ -15,7 +15,6 @@ from tests.unit.core.etcd_snapshot.stores import (
     sample,
 )
 from tests.unit.runtime.lmdb.stores import contents
-from zetcd.core.etcd_snapshot import ImportOptions
 from zetcd.core.etcd_snapshot.buckets import encode_revision
 from zetcd.core.etcd_snapshot.protobuf import StoredKeyValue, encode_key_value
 from zetcd.core.mvcc.backend import Table
@@ -49,16 +48,6 @@ def test_alarms_and_members_stay_behind() -> None:
     backend, _ = imported(exported(sample()))
     found = contents(backend, Table.ALARM, Table.MEMBER)
     assert found == {Table.ALARM: [], Table.MEMBER: []}
-
-
-def test_the_revision_is_raised_and_everything_before_it_compacted() -> None:
-    history = sample()
-    last = history.applier.state.current_revision
-    options = ImportOptions(bump_revision=1_000_000, mark_compacted=True)
-    backend, state = imported(exported(history), options)
-    assert state.current_revision == state.compact_revision == last + 1_000_000
-    assert state.compact_finished_revision == 0
-    assert contents(backend, Table.REV) == contents(history.backend, Table.REV)
 
 
 def test_the_empty_record_of_a_raised_revision_only_counts() -> None:

@@ -14,10 +14,10 @@ from tests.unit.runtime.lmdb.stores import contents
 from zetcd.core.apply import Applier, ApplierOptions
 from zetcd.core.apply.auth_tables import AuthTables, WritableAuthTables
 from zetcd.core.apply.tables import conf_state_of, save_conf_state
-from zetcd.core.etcd_snapshot.importing import ImportOptions
 from zetcd.core.etcd_snapshot.users import decode_role, decode_user, encode_role, encode_user
 from zetcd.core.lease import Lessor
 from zetcd.core.mvcc.backend import Table
+from zetcd.core.mvcc.compaction import bump_revision
 from zetcd.core.mvcc.state import save_state
 from zetcd.core.mvcc.usage import SLICE_KEYS
 from zetcd.errors import CorruptSnapshot, InvalidArgument
@@ -130,7 +130,8 @@ def test_restored_members_count_alike_however_far_their_compaction_is() -> None:
     history.do(ExtendedLimitSetRequest(Limit(prefix=b"/a/", keys=1)))
     content, uses = exported(history), []
     for is_fast in (False, True):
-        backend, state = imported(content, ImportOptions(bump_revision=9, mark_compacted=True))
+        backend, state = imported(content)
+        bump_revision(state, 9)
         with backend.write() as transaction:
             save_state(transaction, state)
         applier = Applier(backend, Lessor(), ApplierOptions(0xA1))

@@ -1,0 +1,45 @@
+"""The options that every restore and every forced cluster accepts."""
+
+from __future__ import annotations
+
+from collections.abc import Callable
+from typing import Final, TypeVar
+
+import click
+
+from zetcd.commands.flag_commands import GoRange
+from zetcd.common.revisions import Recovery
+from zetcd.errors import InvalidArgument
+
+_BUMP: Final = click.option(
+    "--bump-revision",
+    type=GoRange(0, 2**62),
+    help="Add this amount to the revision. By default, a recovery chooses a revision that no client has seen. Either "
+    "way, the history is compacted and the leases expire. For a planned move, pass 0 to keep all three.",
+)
+_ABOVE: Final = click.option(
+    "--above-revision",
+    type=GoRange(0, 2**62),
+    default=0,
+    help="Start above this revision, even if the clock is wrong.",
+)
+
+Decorated = TypeVar("Decorated", bound=Callable[..., object] | click.Command)
+
+
+def recovery_options(command: Decorated) -> Decorated:
+    """Add the options whose values `recovery_from` takes."""
+    return _BUMP(_ABOVE(command))
+
+
+def recovery_from(bump: int | None, above: int) -> Recovery:
+    """Return what the options ask for.
+
+    Raises:
+        InvalidArgument: the options contradict each other.
+    """
+    if bump == 0 and above:
+        raise InvalidArgument(
+            "--bump-revision 0 keeps the revision, but --above-revision raises it; pass only one of them"
+        )
+    return Recovery(bump, above)

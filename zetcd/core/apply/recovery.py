@@ -1,0 +1,52 @@
+"""Makes the two changes by which a recovery tells clients that writes may have been lost.
+
+The revision jumps and the history is compacted, so watchers list their keys again and fencing tokens keep increasing.
+The leases can no longer be renewed, so a client learns at its next renewal that it has lost its lock.
+"""
+
+from __future__ import annotations
+
+from zetcd.common.revisions import recovery_revision
+from zetcd.common.version import LOG_VERSION_CLUSTER, first_release_with
+from zetcd.core.apply.tables import load_leases, save_lease
+from zetcd.core.mvcc.backend import Table, WriteTransaction
+from zetcd.core.mvcc.lease_key import pack_lease
+from zetcd.messages.codec import encode
+from zetcd.messages.kv import RevisionBumpRequest
+from zetcd.messages.node import ActorRole, Origin, ProposalBatch, Requirement
+from zetcd.messages.raft import LogIdentity
+
+
+def bump_entry(amount: int) -> bytes:
+    """Return the data of the log entry that adds ``amount`` to the revision. No member waits for its result."""
+    nobody = Origin(0, ActorRole.APPLY, 0, 0)
+    needs = Requirement(LOG_VERSION_CLUSTER, first_release_with(LOG_VERSION_CLUSTER))
+    return encode(
+        ProposalBatch(nobody, 0, (RevisionBumpRequest(amount),), is_internal=True, needs=needs)
+    )
+
+
+def first_entry(log: LogIdentity, now: float) -> bytes:
+    """Return the data of the entry with which this member would begin a restored cluster at the Unix time ``now``.
+
+    Members are restored at different times, but must start with the same store. The first leader alone therefore reads
+    the clock. No write or linearizable read can precede its first entry.
+    """
+    if not log.recovers_above:
+        return b""
+    amount = recovery_revision(log.recovers_above, now) - log.restored_revision
+    return bump_entry(amount) if amount > 0 else b""
+
+
+def end_leases(transaction: WriteTransaction) -> int:
+    """Make every lease expire after one more TTL, and return how many keys will expire with them.
+
+    The TTL starts anew, because the holder may have renewed it after the copy was made. No log entry has this effect,
+    so the store must reach the other members as a checkpoint.
+    """
+    attached, keys = transaction.table(Table.LEASE_KEYS), 0
+    for lease in load_leases(transaction):
+        lease.remaining_ttl, lease.is_inherited = 0, True
+        save_lease(transaction, lease)
+        keys += len(attached.values(pack_lease(lease.id)))
+    return keys

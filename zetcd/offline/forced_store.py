@@ -1,0 +1,125 @@
+"""Works out what a recovery does to a survivor's data, and saves a changed or rebuilt store as a checkpoint."""
+
+from __future__ import annotations
+
+from collections.abc import Callable, Iterator
+from contextlib import ExitStack, closing, contextmanager, suppress
+from pathlib import Path
+from typing import Final
+
+from zetcd.common.keys.encryption import keys_of_environment
+from zetcd.common.revisions import Recovery
+from zetcd.core.apply.recovery import bump_entry, end_leases
+from zetcd.core.apply.standby_record import load_record
+from zetcd.core.mvcc.state import load_state
+from zetcd.health.survivor import RecoverySource
+from zetcd.messages.raft import EntryType, LogEntry, SnapshotMetadata
+from zetcd.offline.check import store as stopped_store
+from zetcd.offline.rebuild import rebuilt_directory
+from zetcd.offline.recovery import Outcome, outcome_for
+from zetcd.offline.scratch import advise_on_full_disk
+from zetcd.offline.survey import Survey
+from zetcd.offline.temporary_store import new_applier, open_store
+from zetcd.runtime.files.checkpoints import CheckpointFiles
+from zetcd.runtime.files.durable import OSFileSystem
+from zetcd.runtime.lmdb import trust as lmdb_trust
+from zetcd.runtime.lmdb.backend import LmdbBackend
+from zetcd.runtime.lmdb.checkpoint import LmdbSource
+
+#: An LMDB map size large enough to hold a copy of any store.
+_MAP_BYTES: Final = 1 << 40
+_ADVICE: Final = "make room for twice the size of the store, then run the command again"
+
+
+@contextmanager
+def recover_survivor(
+    survey: Survey, recovery: Recovery, recovered: LmdbBackend | None
+) -> Iterator[tuple[Outcome, LmdbBackend | None]]:
+    """Yield the outcome, and a store that has it if a log entry is not enough. The member's files stay as they are.
+
+    ``recovered`` is the store with all of the member's data, if the caller has opened it.
+
+    Raises:
+        MissingEncryptionKey, OSError, DiskFailed: the store must be copied, but the key or the space is missing.
+    """
+    assert survey.identity is not None
+    pending = survey.log.index.log_identity.recovers_above if survey.log else 0
+    if recovery.bump is None:
+        recovery = recovery._replace(above=max(recovery.above, pending, *survey.revisions.values()))
+    outcome = _outcome_in_place(survey, recovery, recovered)
+    if outcome is not None and not outcome.has_ended_leases:
+        yield outcome, None
+        return
+    data_dir = survey.paths.data_dir
+    with ExitStack() as stack:
+        with advise_on_full_disk(data_dir / "zetcd-store", _ADVICE):
+            directory = stack.enter_context(rebuilt_directory(survey, data_dir))
+            store = open_store(directory, survey.identity, keys_of_environment(), is_restored=True)
+            stack.enter_context(closing(store))
+            outcome = _outcome(store, recovery)
+            if outcome.has_ended_leases:
+                outcome = _bump_and_end_leases(store, outcome, survey.next_term)
+        yield outcome, store if outcome.has_ended_leases else None
+
+
+def _outcome_in_place(
+    survey: Survey, recovery: Recovery, recovered: LmdbBackend | None
+) -> Outcome | None:
+    """Return the outcome if a store already has all of the member's data."""
+    if recovered is not None:
+        return _outcome(recovered, recovery)
+    base = survey.recovery.base
+    if base is None or base in survey.checkpoints or survey.recovery.runs:
+        return None
+    with closing(stopped_store.open_store(Path(base.path), has_values=False)) as store:
+        return _outcome(store, recovery)
+
+
+def _outcome(store: LmdbBackend, recovery: Recovery) -> Outcome:
+    with store.read() as transaction:
+        if load_record(transaction).is_standby:
+            # A standby has the revisions and leases of its source, from which it fetches whatever it has lost.
+            return Outcome(recovery, load_state(transaction).current_revision)
+        return outcome_for(transaction, recovery)
+
+
+def _bump_and_end_leases(store: LmdbBackend, outcome: Outcome, term: int) -> Outcome:
+    """Advance the store by one entry, so that no other copy of the member's data can be mistaken for it."""
+    applier = new_applier(store)
+    index = applier.state.consistent_index + 1
+    bump = LogEntry(EntryType.NORMAL, term, index, bump_entry(outcome.increase))
+    applier.apply_entries([bump], now=0.0)
+    with store.write() as transaction:
+        return outcome._replace(expiring_keys=end_leases(transaction))
+
+
+@contextmanager
+def draft_checkpoint(
+    survey: Survey, store: LmdbBackend
+) -> Iterator[Callable[[], SnapshotMetadata]]:
+    """Copy ``store`` into a checkpoint, which the member cannot use until the yielded function has completed it."""
+    assert survey.identity is not None
+    paths, base = survey.paths, survey.recovery.base
+    files = CheckpointFiles(OSFileSystem(), str(paths.checkpoint_dir), survey.identity.cluster_id)
+    files.prepare()
+    with ExitStack() as unfinished:
+        # Copying raw pages does not require the encryption key.
+        draft = files.begin(
+            LmdbSource(store, map_bytes=_MAP_BYTES), is_written=False, has_pages=True
+        )
+        unfinished.callback(files.discard_draft)
+        unfinished.callback(draft.close)
+        while draft.is_copying or draft.has_slice_to_flush:
+            draft.step()
+
+        def finish() -> SnapshotMetadata:
+            unfinished.pop_all()
+            while (info := draft.step()) is None:
+                pass
+            index = info.snapshot.index
+            if base is None or (base.source, base.index) != (RecoverySource.STORE, index):
+                with suppress(FileNotFoundError):
+                    lmdb_trust.require_checkpoint(paths.store_dir, index)
+            return info.snapshot
+
+        yield finish

@@ -1,0 +1,104 @@
+"""Turns a copy of a store into the store of a recovered cluster, and describes the result to the administrator."""
+
+from __future__ import annotations
+
+import time
+from typing import Final, NamedTuple
+
+from zetcd.common.revisions import DEFAULT_BUMP, Recovery, clock_floor
+from zetcd.common.scalars import Revision
+from zetcd.core.apply.recovery import end_leases
+from zetcd.core.mvcc.backend import Backend, ReadTransaction, Table
+from zetcd.core.mvcc.compaction import bump_revision
+from zetcd.core.mvcc.state import load_state, save_state
+from zetcd.errors import InvalidArgument
+
+_REVISION_MAX: Final = 2**63 - 1
+#: The floor was above this revision before any release used it.
+_FIRST_FLOOR: Final = 10**12
+
+
+class Outcome(NamedTuple):
+    """What a recovery does to one copy."""
+
+    recovery: Recovery
+    #: The revision of the copy.
+    revision: Revision
+    #: The amount that is added. If the clock decides a restore, the first leader adds more for the time until then.
+    increase: int = 0
+    has_ended_leases: bool = False
+    #: The number of keys whose leases can no longer be renewed.
+    expiring_keys: int = 0
+
+    @property
+    def known(self) -> Revision:
+        """The highest revision that the recovery can see."""
+        return max(self.revision, self.recovery.above)
+
+    def notes(self, *, can_repeat: bool = True) -> list[str]:
+        """Return what clients will notice. ``can_repeat`` is false if the copy itself has been changed."""
+        if not self.increase:
+            return []
+        is_timed = self.recovery.bump is None
+        start = f"{'at least ' * is_timed}{self.revision + self.increase}"
+        effect = "the history is compacted, so watchers list their keys again"
+        notes = [f"the revision rises from {self.revision} to {start} and {effect}"]
+        if self.has_ended_leases:
+            keys = (
+                "1 leased key" if self.expiring_keys == 1 else f"{self.expiring_keys} leased keys"
+            )
+            notes.append(
+                f"leases from before the recovery cannot be renewed, so {keys} will expire"
+            )
+        if can_repeat:
+            notes.append(
+                "for a planned move, which loses no write, restore every member with --bump-revision 0 instead. "
+                "That keeps revisions, history and leases"
+            )
+        if is_timed and clock_floor(time.time()) <= max(self.known, DEFAULT_BUMP):
+            notes.append(
+                f"this machine's clock is wrong, or revision {self.known} is ahead of it. If you recover this copy "
+                "again, pass the highest revision that the cluster has reached by then as --above-revision"
+            )
+        return notes
+
+
+def has_leases(transaction: ReadTransaction) -> bool:
+    """Return whether a store has any lease."""
+    return any(True for _ in transaction.table(Table.LEASE).scan(b"", None))
+
+
+def outcome_for(transaction: ReadTransaction, recovery: Recovery) -> Outcome:
+    """Return what ``recovery`` would do to a store now, except for the number of keys.
+
+    Raises:
+        InvalidArgument: the revision would overflow.
+    """
+    revision = load_state(transaction).current_revision
+    increase = recovery.increase(revision, time.time())
+    if revision + increase > _REVISION_MAX:
+        raise InvalidArgument(
+            f"adding {increase} to revision {revision} would exceed the maximum revision, {_REVISION_MAX}; pass a "
+            "smaller --bump-revision"
+        )
+    return Outcome(recovery, revision, increase, bool(increase) and has_leases(transaction))
+
+
+def recover_restored(backend: Backend, recovery: Recovery) -> Outcome:
+    """Apply the part of a recovery that is the same on all members, whenever they are restored.
+
+    The first leader adds the clock's part (`zetcd.core.apply.recovery.first_entry`). An earlier release would not, so
+    the store gets as much as it can without passing the floor.
+    """
+    with backend.read() as copy:
+        outcome = outcome_for(copy, recovery)
+    if recovery.is_move:
+        return outcome
+    amount = outcome.increase
+    if recovery.bump is None:
+        amount = DEFAULT_BUMP if outcome.revision < _FIRST_FLOOR else 1
+    with backend.write() as transaction:
+        state = load_state(transaction)
+        bump_revision(state, amount)
+        save_state(transaction, state)
+        return outcome._replace(expiring_keys=end_leases(transaction))
