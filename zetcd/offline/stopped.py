@@ -11,6 +11,7 @@ from typing import Final
 
 import lmdb
 
+from zetcd.common.partial_file import PartialFile
 from zetcd.config.loading import contains_log
 from zetcd.core.etcd_snapshot import Export
 from zetcd.errors import CorruptStore, DataDirMismatch
@@ -20,7 +21,6 @@ from zetcd.offline.check.store import probe
 from zetcd.offline.owner import as_owner_of
 from zetcd.offline.rebuild import no_log, open_recoverable_data
 from zetcd.runtime.files.durable import OSFile
-from zetcd.runtime.files.partial_file import PartialFile
 from zetcd.runtime.lmdb import trust as lmdb_trust
 from zetcd.runtime.lmdb.backend import LmdbBackend
 from zetcd.runtime.lmdb.defragmentation import DefragmentableStore

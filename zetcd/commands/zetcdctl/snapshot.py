@@ -18,8 +18,8 @@ from zetcd.commands.zetcdctl.cli import Cli, command
 from zetcd.commands.zetcdctl.exits import CtlError, Exit, bad_arguments, warn
 from zetcd.commands.zetcdctl.groups import CtlGroup
 from zetcd.common.go_text import os_error_text
+from zetcd.common.partial_file import PartialFile
 from zetcd.errors import NotSupportedForLearner, ZetcdError
-from zetcd.runtime.files.partial_file import PartialFile
 
 #: The versions of etcd that always list the members from their own state.
 _WITHOUT_LINEARIZABLE_MEMBERS: Final = ("3.3.", "3.4.")

@@ -7,8 +7,6 @@ import os
 from contextlib import suppress
 from pathlib import Path
 
-from zetcd.runtime.files.durable import OSFileSystem
-
 
 class PartialFile:
     """A new file that only its owner can read."""
@@ -32,7 +30,11 @@ class PartialFile:
         self.path.rename(path)
         # A drop box can be written, but not opened.
         with suppress(PermissionError):
-            OSFileSystem().sync_directory(str(path.parent))
+            directory = os.open(path.parent, os.O_RDONLY | os.O_DIRECTORY)
+            try:
+                os.fsync(directory)
+            finally:
+                os.close(directory)
 
     def close(self) -> None:
         """Close the file, and remove it unless it has been published."""

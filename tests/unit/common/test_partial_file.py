@@ -6,7 +6,7 @@ from pathlib import Path
 
 import pytest
 
-from zetcd.runtime.files.partial_file import PartialFile
+from zetcd.common.partial_file import PartialFile
 
 
 @pytest.mark.parametrize("link", [Path.symlink_to, Path.hardlink_to])
