@@ -2,17 +2,11 @@
 
 from __future__ import annotations
 
-from tests.compatibility.record import PREVIOUS_RELEASE
-
 _REAL = "tests/integration"
 _ROUND = "tests/robustness/test_rounds.py::test_every_promise_holds_when"
 _MANUAL = "tests/manual/test_manual.py"
 _MEMORY = f"{_REAL}/test_store_in_memory.py"
 _UPGRADE = "tests/compatibility/test_rolling_upgrade.py::test_a_rolling_upgrade_loses_nothing"
-_ALTERNATION = (
-    "tests/compatibility/test_store_in_memory.py"
-    "::test_each_release_uses_the_newest_store_and_never_a_stale_one"
-)
 _SEEDS = "tests/simulation/test_simulation.py::test_promises_hold"
 _LIFECYCLE = "tests/lifecycle/test_lifecycle.py::test_a_lifecycle_keeps_every_promise"
 _CASE = "tests/surroundings/test_cases.py::test_that"
@@ -38,16 +32,7 @@ OVERLAPPING = {
     f"{_MEMORY}::test_a_follower_with_the_minimum": "tests/unit/runtime/test_memory_budget.py",
     f"{_MEMORY}::test_a_store_is_in_memory_after_a_snapshot": "tests/unit/actors/apply/test_store_moves.py",
     "tests/manual/test_own_authority.py": _MANUAL,
-    "tests/manual/test_roll_back.py": f"{_UPGRADE}[{PREVIOUS_RELEASE}]",
-    **{
-        f"{test}[{release}]": f"{test}[{PREVIOUS_RELEASE}]"
-        for test in (_UPGRADE, _ALTERNATION)
-        for release in ("0.5.0", "0.6.0", "0.7.0", "0.8.0", "0.9.0", "0.10.0")
-    },
-    f"{_UPGRADE}[0.4.0]": f"{_UPGRADE}[{PREVIOUS_RELEASE}]",
-    f"{_UPGRADE}[0.2.0]": f"{_UPGRADE}[{PREVIOUS_RELEASE}]",
-    f"{_UPGRADE}[0.1.0]": "tests/compatibility/test_directories.py",
-    "tests/compatibility/test_downgrade.py::test_no_release_executes": "tests/compatibility/test_fences.py",
+    "tests/manual/test_roll_back.py": _UPGRADE,
     "tests/manual/test_sequences.py::test_a_disaster": _MANUAL,
     "tests/manual/test_sequences.py::test_a_short_sequence": _MANUAL,
     "tests/manual/test_users_and_roles.py": f"{_REAL}/etcd_api/test_auth.py",
@@ -55,7 +40,6 @@ OVERLAPPING = {
     f"{_ROUND}[kill -9 the leader]": f"{_REAL}/test_cluster_faults.py",
     f"{_ROUND}[kill -9 all members]": f"{_ROUND}[power loss of all members]",
     f"{_ROUND}[fdatasync + 300 ms": f"{_REAL}/test_slow_disk.py",
-    f"{_UPGRADE}[0.3.0]": "tests/compatibility/test_downgrade.py",
     f"{_SEEDS}[1]": f"{_SEEDS}[0]",
     _LIFECYCLE: _MANUAL,
     "tests/rig/test_cells.py::test_a_layout": f"{_REAL}/test_stalled_disk.py",
@@ -71,7 +55,7 @@ OVERLAPPING = {
     f"{_ROUND}[SIGSEGV": f"{_REAL}/test_restart_paths.py",
     f"{_ROUND}[snapshot stream": "tests/unit/core/checkpoint/test_receiving.py",
     f"{_ROUND}[the leader is killed during": f"{_REAL}/test_snapshot_transfer.py",
-    f"{_ROUND}[leaders of": f"{_UPGRADE}[{PREVIOUS_RELEASE}]",
+    f"{_ROUND}[leaders of": _UPGRADE,
     f"{_ROUND}[wall clock": "tests/unit/core/lease/test_lessor.py",
     f"{_ROUND}[disk full": f"{_REAL}/test_accidents.py",
     f"{_ROUND}[shortage: no descriptors": f"{_ROUND}[shortage: no memory",

@@ -7,8 +7,6 @@ a second carries that mark itself. In the other suites, every test gets it, exce
 
 from __future__ import annotations
 
-from tests.compatibility.record import PREVIOUS_RELEASE
-
 QUICK_SUITES = ("tidy", "unit", "datadriven", "property", "fuzz")
 #: These suites start no process and patch classes, so they always run the sources.
 MODEL_SUITES = ("simulation", "search")
@@ -56,7 +54,7 @@ STORIES = {
 #: previous release under the chart, the operator and kubeadm. The others take turns.
 _EVERY_TURN = (
     "test_three_members_survive_a_lost_pod_a_lost_volume_and_an_upgrade",
-    f"test_chart_and_members_go_up_and_back[{PREVIOUS_RELEASE}]",
+    "test_chart_and_members_go_up_and_back",
     "test_operator_and_members_go_up_back_and_up_again",
     "test_a_control_plane_and_its_members_go_up_and_back",
 )

@@ -30,10 +30,8 @@ RELEASES: Final = {
     "0.12.0": "24c0792b",
 }
 PREVIOUS_RELEASE: Final = list(RELEASES)[-1]
-#: The releases that reject the current data formats.
+#: The releases from before the current data formats.
 OLDER_FORMATS: Final = ("0.1.0", "0.2.0", "0.3.0")
-#: The release for which ``downgrade enable`` prepares a cluster.
-DOWNGRADE_TARGET: Final = OLDER_FORMATS[-1]
 #: The git commit for the first release.
 REVISION: Final = RELEASES["0.1.0"]
 FOLDER: Final = Path(__file__).parents[1] / "testdata" / "released"

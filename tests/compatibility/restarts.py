@@ -5,10 +5,6 @@ from __future__ import annotations
 from tests.integration.cluster import Node
 
 
-def upgrade(node: Node) -> None:
-    restart(node, {})
-
-
 def restart(node: Node, environment: dict[str, str]) -> None:
     assert node.stop() == 0
     node.environment = environment

@@ -1,4 +1,4 @@
-"""Tests a rolling upgrade from an earlier release to the current version under load."""
+"""Tests a rolling upgrade from the previous release to the current version, and back, under load."""
 
 from __future__ import annotations
 
@@ -6,7 +6,7 @@ from pathlib import Path
 
 import pytest
 
-from tests.compatibility.record import DOWNGRADE_TARGET, OLDER_FORMATS, RELEASES
+from tests.compatibility.record import PREVIOUS_RELEASE
 from tests.rig.events import absent
 from tests.rig.node import Node
 from tests.rig.systems import TREE, System
@@ -19,27 +19,17 @@ class RollingUpgrade(NeedsSnapshot):
     """A scenario that upgrades every member, exercising leaders and snapshots from both versions."""
 
     name = "rolling upgrade"
-
-    def __init__(self, release: str) -> None:
-        self.release = release
+    release = PREVIOUS_RELEASE
 
     def inject(self, stage: Stage) -> None:
-        """Upgrade each member. The second one first rejoins on the old release, under an upgraded leader.
-
-        A rollback requires no preparation if the last member has not been upgraded yet, or if both versions use the
-        same formats.
-        """
+        """Upgrade each member, and roll all back. The second first rejoins on the old release, under a new leader."""
         first, second = stage.cluster.followers()
         third = stage.cluster.leader()
         old = first.system
         self._catch_up(stage, first, TREE)
         stage.cluster.move_leader(first)
         self._catch_up(stage, second, old)
-        steps = [(second, TREE), (third, TREE)]
-        if self.release == DOWNGRADE_TARGET:
-            steps = [(first, old), (first, TREE), *steps]
-        elif self.release not in OLDER_FORMATS:
-            steps += [(first, old), (second, old), (third, old)]
+        steps = [(second, TREE), (third, TREE), (first, old), (second, old), (third, old)]
         for node, system in steps:
             with absent(node, "stopped"):
                 node.system = system
@@ -60,6 +50,5 @@ class RollingUpgrade(NeedsSnapshot):
 @pytest.mark.robustness
 @pytest.mark.integration
 @pytest.mark.timeout(600)
-@pytest.mark.parametrize("release", RELEASES)
-def test_a_rolling_upgrade_loses_nothing(release: str, tmp_path: Path) -> None:
-    run_round(RollingUpgrade(release), seed=1, directory=tmp_path / "round").assert_passed()
+def test_a_rolling_upgrade_loses_nothing(tmp_path: Path) -> None:
+    run_round(RollingUpgrade(), seed=1, directory=tmp_path / "round").assert_passed()

@@ -1,7 +1,4 @@
-"""Tests alternating between the current version and an earlier release on the same data directory.
-
-Version 0.4.0 only supports on-disk stores, so it rebuilds a store that was left in memory. Later versions reuse it.
-"""
+"""Tests alternating between the current version and the previous release on the same data directory."""
 
 from __future__ import annotations
 
@@ -12,7 +9,7 @@ import pytest
 
 from tests.compatibility import released
 from tests.compatibility.directories import unpack
-from tests.compatibility.record import REVISION, recorded, releases_since
+from tests.compatibility.record import PREVIOUS_RELEASE, REVISION, recorded
 from tests.integration.checkpointing import last_opened
 from tests.integration.cluster import PATIENCE_SECONDS, Cluster
 from tests.robustness.faults.mounts import Tmpfs, mount_missing
@@ -33,35 +30,27 @@ def test_a_recorded_marker_whose_memory_is_gone_trusts_no_store(tmp_path: Path) 
 
 @pytest.mark.integration
 @pytest.mark.timeout(300)
-@pytest.mark.parametrize("release", releases_since("0.4.0"))
-def test_each_release_uses_the_newest_store_and_never_a_stale_one(
-    release: str, tmp_path: Path
-) -> None:
+def test_each_release_uses_the_newest_store_and_never_a_stale_one(tmp_path: Path) -> None:
     if not released.is_in_history():
         pytest.skip(f"{REVISION} is not in this clone's history")
-    earlier = released.environment_of(release)
+    earlier = released.environment_of(PREVIOUS_RELEASE)
     with Cluster(tmp_path, 1) as cluster:
         (node,) = cluster.nodes
-        turns = (
-            (node.stop, earlier, True),
-            (node.stop, {}, True),
-            (node.kill, earlier, release != "0.4.0"),
-            (node.kill, {}, True),
-        )
-        for number, (end, environment, is_trusted) in enumerate(turns):
+        turns = ((node.stop, earlier), (node.stop, {}), (node.kill, earlier), (node.kill, {}))
+        for number, (end, environment) in enumerate(turns):
             with Client(node.endpoint, timeout=PATIENCE_SECONDS) as client:
                 client.put(b"key/%d" % number, b"")
             end()
             node.environment = environment
             node.start_serving()
-            assert last_opened(node)["is_trusted"] is is_trusted
+            assert last_opened(node)["is_trusted"]
             with Client(node.endpoint, timeout=PATIENCE_SECONDS) as client:
                 assert len(client.get_prefix(b"key/").kvs) == number + 1
         assert "damage found" not in node.log()
 
 
 @pytest.mark.integration
-def test_a_killed_members_store_moves_between_run_and_shared_memory(tmp_path: Path) -> None:
+def test_a_killed_members_store_moves_from_run_to_shared_memory(tmp_path: Path) -> None:
     """Under the same unit, 0.6.0 keeps its store in the small /run, and the current version in /dev/shm."""
     if not released.is_in_history():
         pytest.skip(f"{REVISION} is not in this clone's history")
@@ -71,18 +60,17 @@ def test_a_killed_members_store_moves_between_run_and_shared_memory(tmp_path: Pa
     cluster = Cluster(tmp_path, 1)
     (node,) = cluster.nodes
     node.machine_environment = {"RUNTIME_DIRECTORY": str(runtime)}
-    node.environment = earlier = released.environment_of("0.6.0")
+    node.environment = released.environment_of("0.6.0")
     with closing(Tmpfs(runtime.parent, 16 << 20)):
         runtime.mkdir()
         with cluster:
-            for number, (environment, base) in enumerate((({}, shared), (earlier, runtime))):
-                with Client(node.endpoint, timeout=PATIENCE_SECONDS) as client:
-                    client.put(b"key/%d" % number, b"")
-                node.kill()
-                node.environment = environment
-                node.start_serving()
-                assert last_opened(node)["is_trusted"]
-                found = memory_directories([runtime, shared])
-                assert [e.parent for e, disk in found if disk.is_relative_to(tmp_path)] == [base]
-                with Client(node.endpoint, timeout=PATIENCE_SECONDS) as client:
-                    assert len(client.get_prefix(b"key/").kvs) == number + 1
+            with Client(node.endpoint, timeout=PATIENCE_SECONDS) as client:
+                client.put(b"key", b"")
+            node.kill()
+            node.environment = {}
+            node.start_serving()
+            assert last_opened(node)["is_trusted"]
+            found = memory_directories([runtime, shared])
+            assert [e.parent for e, disk in found if disk.is_relative_to(tmp_path)] == [shared]
+            with Client(node.endpoint, timeout=PATIENCE_SECONDS) as client:
+                assert client.get(b"key").count == 1

@@ -6,7 +6,7 @@ Each line consists of a member name followed by any of these keywords:
     down        the member is not running
     unstarted   the member was added but has never started
     foreign     the member is running with a different cluster history
-    old         the member is running a version that does not send health reports
+    unreported  the member has not sent a health report
     unheard     the member is running, but the leader receives no messages from it
     unreached   the member is running, but the member that assesses health cannot reach it
     lag=N  stalled=SECONDS  elections=N  restarts=N  fsync=MS  store=PERCENT  expires=DAYS
@@ -164,7 +164,7 @@ def view_of(lines, at=0):
         0xC1,
         own.report(lines),
         tuple(each.member() for each in lines),
-        tuple(each.report(lines) for each in reached if not each.has("old")),
+        tuple(each.report(lines) for each in reached if not each.has("unreported")),
         tuple(each.id for each in reached),
-        tuple((each.id, "0.2.0") for each in lines if each.has("old")),
+        tuple((each.id, "0.2.0") for each in lines if each.has("unreported")),
     )

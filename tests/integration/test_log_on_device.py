@@ -8,7 +8,7 @@ from contextlib import closing
 import pytest
 
 from bench.systems.device import FILE_SYSTEMS, Device
-from tests.compatibility.record import RELEASES
+from tests.compatibility.record import PREVIOUS_RELEASE, RELEASES
 from tests.compatibility.released import environment_of, is_in_history
 from tests.integration.cluster import wait_until
 from tests.integration.devices import require_devices
@@ -143,9 +143,9 @@ def test_every_reader_finds_a_segment_whose_rename_was_lost(device):
         assert log.last_index == 2
 
 
-@pytest.mark.skipif(not is_in_history(RELEASES["0.5.0"]), reason="needs the git history")
+@pytest.mark.skipif(not is_in_history(RELEASES[PREVIOUS_RELEASE]), reason="needs the git history")
 @pytest.mark.parametrize("is_rename_lost", [False, True])
-def test_release_0_5_0_opens_a_log_with_spare_segments(device, is_rename_lost):
+def test_the_previous_release_opens_a_log_with_spare_segments(device, is_rename_lost):
     with opened(device) as log:
         append(log)
         fill_spare(log)
@@ -156,7 +156,10 @@ def test_release_0_5_0_opens_a_log_with_spare_segments(device, is_rename_lost):
         max(device.path.glob("*.wal")).rename(device.path / PREPARED_NAME)
     device.heal()
     command = [sys.executable, "-c", _COUNT_ENTRIES, device.path]
-    assert subprocess.check_output(command, env=os.environ | environment_of("0.5.0")) == b"2\n"
+    assert (
+        subprocess.check_output(command, env=os.environ | environment_of(PREVIOUS_RELEASE))
+        == b"2\n"
+    )
 
 
 def test_a_nearly_full_disk_gets_no_spare_segment_until_a_later_attempt(device):

@@ -12,7 +12,7 @@ from contextlib import closing, suppress
 import pytest
 
 from bench.systems.device import FILE_SYSTEMS, Device
-from tests.compatibility.record import RELEASES
+from tests.compatibility.record import PREVIOUS_RELEASE
 from tests.compatibility.released import environment_of, is_in_history
 from tests.compatibility.spare_segments import OPTIONS, append
 from tests.integration.devices import require_devices
@@ -193,7 +193,7 @@ def count_entries(release, *directories):
 @pytest.mark.parametrize(
     ("device", "creator"), [("ext4", "0.6.0"), ("xfs", "0.1.0")], indirect=["device"]
 )
-def test_releases_open_the_log_after_a_power_loss_at_each_step(
+def test_the_previous_release_opens_the_log_after_a_power_loss_at_each_step(
     device, creator, tmp_path, monkeypatch
 ):
     count_entries(creator, tmp_path / "empty")
@@ -214,30 +214,5 @@ def test_releases_open_the_log_after_a_power_loss_at_each_step(
             break
     assert acknowledged == 4
     assert {any(each.read_bytes()) for each in left.glob(f"*/{RESERVE_NAME}")} == {False}
-    # Release 0.1.0 reads only the logs that it created.
-    for release in sorted({creator, *list(RELEASES)[1:]}):
-        copy = shutil.copytree(left, tmp_path / release)
-        found = count_entries(release, *sorted(copy.iterdir()))
-        assert all(kept >= due for kept, due in zip(found, counts, strict=True)), (
-            release,
-            found,
-            counts,
-        )
-        shutil.rmtree(copy)
-
-
-@pytest.mark.skipif(not is_in_history(), reason="needs the git history")
-@pytest.mark.parametrize("device", ["ext4"], indirect=True)
-def test_release_0_1_0_keeps_entries_if_the_power_fails_before_a_background_sync(
-    device, monkeypatch
-):
-    device.path.chmod(0o700)
-    count_entries("0.1.0", device.path)
-    writer, fsync = threading.get_ident(), os.fsync
-    monkeypatch.setattr(os, "fsync", lambda file: threading.get_ident() == writer and fsync(file))
-    with opened(device.path) as log:
-        append(log, _LARGE)
-        append(log, _LARGE)
-        device.cut_power()
-    device.remount()
-    assert count_entries("0.1.0", device.path) == [2]
+    found = count_entries(PREVIOUS_RELEASE, *sorted(left.iterdir()))
+    assert all(kept >= due for kept, due in zip(found, counts, strict=True)), (found, counts)

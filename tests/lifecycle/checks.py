@@ -6,7 +6,7 @@ import base64
 import contextlib
 import json
 
-from tests.compatibility.record import DOWNGRADE_TARGET
+from tests.compatibility.record import PREVIOUS_RELEASE
 from tests.lifecycle.record import PREFIX, SECRET, Contents, Writers
 from tests.lifecycle.world import Member, NotYet, World
 from zetcd import __version__
@@ -116,7 +116,7 @@ def _truth(world: World, member: Member) -> dict[str, object]:
         "tolerated": max(spare, 0),
         "voters": len(world.members),
         "up": {
-            each.name: DOWNGRADE_TARGET if each.is_rolled_back else __version__ for each in world.up
+            each.name: PREVIOUS_RELEASE if each.is_rolled_back else __version__ for each in world.up
         },
     }
 

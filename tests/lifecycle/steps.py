@@ -6,7 +6,7 @@ from collections.abc import Callable
 from pathlib import Path
 from typing import Final, NamedTuple
 
-from tests.compatibility.record import DOWNGRADE_TARGET
+from tests.compatibility.record import PREVIOUS_RELEASE
 from tests.lifecycle.checks import check_archive, check_members, check_verdict
 from tests.lifecycle.record import Writers
 from tests.lifecycle.world import Member, World, initial_cluster
@@ -145,12 +145,10 @@ def rotate_keys(world: World, _writers: Writers) -> None:
 
 
 def roll_back(world: World, writers: Writers) -> None:
-    """Enable a downgrade, and then restart some or all members on the previous release."""
-    prepare = (world.members, "downgrade", "enable", DOWNGRADE_TARGET, "--wait", "5s")
-    world.wait(lambda: "are ready" in world.zetcdctl(*prepare), "the downgrade is ready")
+    """Restart some or all members on the previous release."""
     for member in world.rng.sample(world.members, world.rng.randint(1, len(world.members))):
         world.bystanders.leave(member.name)
-        member.system = release(DOWNGRADE_TARGET)
+        member.system = release(PREVIOUS_RELEASE)
         world.restart(member)
         writers.wait_writes(1)
 
@@ -161,7 +159,6 @@ def upgrade(world: World, writers: Writers) -> None:
             member.system = TREE
             world.restart(member)
             writers.wait_writes(1)
-    world.wait(lambda: "downgrade" not in world.zetcdctl(world.members, "status"), "it has ended")
 
 
 # --- accidents --------------------------------------------------------------------------------------
@@ -274,7 +271,7 @@ STEPS: Final = {
     "force": Step(force, _is_upgraded),
     "rotate_keys": Step(rotate_keys),
     "roll_back": Step(
-        roll_back, lambda world: _is_upgraded(world) and not release_missing(DOWNGRADE_TARGET)
+        roll_back, lambda world: _is_upgraded(world) and not release_missing(PREVIOUS_RELEASE)
     ),
     "upgrade": Step(upgrade, lambda world: world.is_mixed),
     "lose_disk": Step(lose_disk, _is_upgraded),

@@ -68,5 +68,5 @@ zetcdctl limit remove user alice
 zetcdctl auth disable
 zetcdctl auth enable
 
-zetcdctl downgrade enable 0.3 --wait 0s
+zetcdctl downgrade enable 0.12 --wait 0s
 zetcdctl downgrade cancel

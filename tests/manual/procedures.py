@@ -13,7 +13,7 @@ from pathlib import Path
 from tests.integration.cluster import wait_until
 from tests.manual import installation
 from tests.manual.blocks import DOCS, chapters
-from tests.manual.installation import CURRENT, PREVIOUS, ROOT
+from tests.manual.installation import CURRENT, ROOT
 from tests.manual.machines import HOME, Machine
 from tests.manual.systemd_machines import SystemdMachine
 
@@ -210,12 +210,6 @@ class Deployment:
             machine.run("systemctl start zetcd zetcd-archive")
             self.settle()
             assert machine.run(files) == before
-
-    def roll_back_and_upgrade(self) -> None:
-        self.install(PREVIOUS)
-        self.write()
-        self.wait_for_archive()
-        self.install(CURRENT)
 
     def lose_mount(self, name: str) -> None:
         """Restart a machine's services without the archive's disk, and mount it later."""

@@ -58,7 +58,6 @@ def sequence_of(seed: int) -> tuple[int, list[methodcaller]]:
         methodcaller("rotate_credentials"),
         methodcaller("move_archive", kind()),
         methodcaller("move_archive", "disk", copies=True),
-        methodcaller("roll_back_and_upgrade"),
         methodcaller("lose_mount", node()),
         methodcaller("lose_everything", rejoins=True),
     ]

@@ -7,7 +7,9 @@ from typing import Final
 from tests.mutants.mutant import Edit, Mutant, NamedTests
 
 _TESTS: Final = NamedTests(
-    ("tests/compatibility/test_downgrade.py::test_no_release_executes_a_fenced_write",),
+    (
+        "tests/compatibility/test_downgrade.py::test_releases_with_older_formats_refuse_the_data_and_are_no_target",
+    ),
     "takes the programs of the releases",
 )
 
@@ -19,15 +21,17 @@ ROLL_BACKS: Final = (
         _TESTS,
     ),
     Mutant(
-        "member of 0.2.0 may join",
-        "a new member of 0.2.0 gets the log, and executes what was fenced",
-        (Edit("zetcd/actors/raft/versions.py", "if not self.cluster.log_version:", "if True:"),),
-        _TESTS,
-    ),
-    Mutant(
-        "downgrade lowers the schema version too far",
-        "0.2.0 opens a store, a checkpoint or a base backup that was prepared for 0.3.0",
-        (Edit("zetcd/core/apply/tables.py", "{3: 5, 4: 6}", "{3: 1, 4: 6}"),),
-        _TESTS,
+        "a member of an old release is accepted",
+        "it gets log entries that it cannot execute",
+        (
+            Edit(
+                "zetcd/actors/raft_actor.py",
+                "frame.log_version < LOG_VERSION_OF_PEERS_MIN",
+                "False",
+            ),
+        ),
+        NamedTests(
+            ("tests/compatibility/test_full_stop.py",), "takes the programs of the releases"
+        ),
     ),
 )

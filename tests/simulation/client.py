@@ -47,14 +47,6 @@ class Scene:
         self.calls: list[Call] = []
         self._lease_id = 0
 
-    @property
-    def is_mixed(self) -> bool:
-        """Whether any node is running the released version or will roll back to it.
-
-        If so, clients use only the features of that version.
-        """
-        return any(node.needs_old_rules for node in self.nodes)
-
     def next_lease_id(self) -> LeaseID:
         """Return an unused lease id."""
         self._lease_id += 1
@@ -115,7 +107,6 @@ class Client:
             node.name,
             node.node_id,
             self.is_native,
-            node.is_released,
             self.world.now,
             reference.index,
             lacked_index,

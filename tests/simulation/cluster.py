@@ -200,13 +200,13 @@ class Cluster:
         self.scene.leisure = 2.0
         self.world.run_until(healed_at + 2.0)
         self.scene.leisure = 10.0
-        if not self.upgrades.is_over:
-            self._await_service(healed_at + LIVENESS_SECONDS, first=100)
-            self.world.run_until(self.world.now + UPGRADES_SECONDS, lambda: self.upgrades.is_over)
-            healed_at = self.world.now
         if self.directories.left:
             self.world.run_until(healed_at + DIRECTORIES_SECONDS, lambda: not self.directories.left)
             self.directories.is_over = True
+            healed_at = self.world.now
+        if not self.upgrades.is_over:
+            self._await_service(healed_at + LIVENESS_SECONDS, first=100)
+            self.world.run_until(self.world.now + UPGRADES_SECONDS, lambda: self.upgrades.is_over)
             healed_at = self.world.now
         self.scene.is_over = True
         return self._finish(healed_at)
@@ -247,7 +247,6 @@ class Cluster:
         members = self.membership.members
         for number, node in enumerate(members, first):
             client = Client(f"probe {number}", self.scene, is_native=number % 2 == 0)
-            client.is_native = client.is_native or node.needs_old_rules
             values = (b"probe-%d-%d" % (number, attempt) for attempt in itertools.count())
             self._until_ok(client, node, lambda: DISARM, deadline)
             self._until_ok(client, node, lambda v=values: PutRequest(b"probe", next(v)), deadline)

@@ -102,8 +102,6 @@ class Directories:
         acknowledged earlier.
         """
         is_free = node.is_wanted and not node.is_held
-        if any(each.needs_old_rules for each in self._nodes):
-            return False
         has_all = is_free and is_whole(node) and not durable_log(node).is_recovering
         return has_all and can_spare(node, self._nodes, self._reference)
 

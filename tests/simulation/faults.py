@@ -208,8 +208,7 @@ class Faults:
 
     def _lose_disk(self) -> None:
         """Wipe a member's disk, provided that the other members have everything that it may have acknowledged."""
-        if self.is_over or any(node.needs_old_rules for node in self._nodes):
-            # A member running the released version would not detect the loss, and would still count toward the quorum.
+        if self.is_over:
             return
         may_lose = [
             node

@@ -27,7 +27,7 @@ class FencingClient(Client):
 
     def _put(self) -> None:
         connection = self.connection
-        if self.scene.is_mixed or connection.welcome is None or not connection.welcome.fence_secret:
+        if connection.welcome is None or not connection.welcome.fence_secret:
             if self.rng.random() < 0.3:
                 self.move()
             self.start()

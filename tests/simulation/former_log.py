@@ -10,7 +10,6 @@ from typing import Final
 
 from msgspec.structs import replace
 
-from zetcd.common.version import LOG_VERSION_LIMITS
 from zetcd.messages.cluster import PublishRequest
 from zetcd.messages.codec import decoder_of, encode
 from zetcd.messages.node import ProposalBatch, Propose
@@ -22,9 +21,7 @@ def as_of_0_2(message: Propose) -> Propose:
     """Rewrite a proposal from the apply actor so that it publishes the log version of release 0.2.0."""
     batch = _BATCH.decode(message.data)
     requests = tuple(
-        replace(each, log_version=LOG_VERSION_LIMITS, is_asking=False)
-        if type(each) is PublishRequest
-        else each
+        replace(each, log_version=2, is_asking=False) if type(each) is PublishRequest else each
         for each in batch.requests
     )
     return replace(message, data=encode(replace(batch, requests=requests)))

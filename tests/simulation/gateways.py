@@ -98,19 +98,22 @@ class GatewayMailbox(MemoryMailbox):
 
     def send_encoded(self, to: Address, body: bytes) -> bool:
         message = _INBOXES[to].decode(body)
+        self.note_sent(message)
+        return self.send(to, message)
+
+    def note_sent(self, message: Message) -> None:
         if type(message) is Propose:
             self._batches[message.batch_id] = message.data
         elif type(message) is ReadIndex:
             self._asked[message.request_id] = self._world.step
-        return self.send(to, message)
 
     def receive(self, limit: int) -> list[ReceivedMessage]:
         received = super().receive(limit)
         for _, _, message in received:
-            self._show(message)
+            self.note_received(message)
         return received
 
-    def _show(self, message: Message) -> None:
+    def note_received(self, message: Message) -> None:
         if type(message) is ApplyResults and message.batch_id in self._batches:
             self._invariants.acknowledged(self._batches.pop(message.batch_id))
         elif type(message) is ReadIndexResult and not message.error:

@@ -32,8 +32,6 @@ class Call:
     node: str
     node_id: NodeID
     is_native: bool
-    #: Whether the member is running the released version, which has known bugs that can no longer be fixed.
-    is_released: bool
     #: The global simulation time at which the request was sent.
     began: float
     #: The highest committed index when the request was sent. A linearizable call must take effect at or after this

@@ -110,9 +110,6 @@ class Membership:
         # A removed member never rejoins, so neither its id nor its data is reused.
         gone = self._reference.removed_ids
         outside = [node for node in self._nodes if node not in members and node.node_id not in gone]
-        if not all(node.is_released for node in members):
-            # Skip nodes with the old version, which would be rejected if the upgrade completed before they joined.
-            outside = [node for node in outside if not node.needs_old_rules]
         draw = self._rng.random()
         voters = [node for node in members if node.node_id in conf.voters]
         if len(voters) == 2 and any(node.has_lost_disk for node in voters):

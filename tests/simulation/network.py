@@ -13,7 +13,6 @@ from tests.simulation.link import Link
 from tests.simulation.snapshot_network import SnapshotNetwork
 from tests.simulation.world import World
 from zetcd.common.scalars import NodeID
-from zetcd.common.version import LOG_VERSION
 from zetcd.messages.codec import UnionDecoder
 from zetcd.messages.raft import ForwardProposal, PeerMessage
 from zetcd.runtime.peers.lane_monitor import LinkState
@@ -38,8 +37,6 @@ class Network:
         self._rng = world.rng("network")
         self._late_rng = world.rng("late frames")
         self._tap = tap
-        #: The nodes running the released version, whose frames carry no log version.
-        self.released: set[NodeID] = set()
         #: Maps each peer URL to its node.
         self.places = places
         self.node_ids = sorted(places.values())
@@ -90,9 +87,7 @@ class Network:
             self._tap(sender, message)
             self.snares = [snare for snare in self.snares if not snare(sender, message)]
         link, rng = self.links[sender, to], self._rng
-        frame = PeerFrame(
-            sender, kind, memoryview(body), 0 if sender in self.released else LOG_VERSION
-        )
+        frame = PeerFrame(sender, kind, memoryview(body))
         if self._is_reset(sender, to) or (to not in self._ends and rng.random() < 0.5):
             return False
         if link.is_cut or rng.random() < link.loss:

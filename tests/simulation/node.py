@@ -29,7 +29,7 @@ from tests.simulation.invariants.durable_member import durable_log
 from tests.simulation.invariants.invariant import Invariants, require
 from tests.simulation.joining import Questions
 from tests.simulation.network import Network, SimulatedLinks, SimulatedSender
-from tests.simulation.processes import ETCD_GATEWAY, GATEWAY, GATEWAYS, Post, Process
+from tests.simulation.processes import GATEWAY, GATEWAYS, Post, Process
 from tests.simulation.snapshot_network import SimulatedFetcher, SimulatedListener
 from tests.simulation.store import LoadedStore, SimulatedStore, StoreFile, StoreSource
 from tests.simulation.world import NodeClock, World
@@ -56,7 +56,6 @@ from zetcd.messages.node import (
     ApplyWait,
     LeaderInfo,
     LeaderRequest,
-    MemberTable,
     Propose,
     Role,
     Shutdown,
@@ -115,10 +114,6 @@ class SimulatedNode:
 
     #: Whether the node is running the released version instead of the current code.
     is_released = False
-    #: Whether the node will be rolled back to the released version.
-    will_roll_back = False
-    #: The latest member table sent by the apply actor. It is tracked only during an upgrade.
-    last_table = MemberTable(())
     #: Whether the node is allowed to stop permanently when it encounters an older history.
     may_yield = False
     is_scrubbing = False
@@ -324,7 +319,7 @@ class SimulatedNode:
         self._start_actors()
 
     def _start_actors(self) -> None:
-        order = [each for each in ACTORS if each != ETCD_GATEWAY or not self.is_released]
+        order = list(ACTORS)
         self._rng.shuffle(order)
         for address in order:
             self._start_later(address, self._rng.uniform(0, 0.02))
@@ -374,9 +369,8 @@ class SimulatedNode:
             self._post.remove(address)
             self.failed(address, reason)
             return
-        # Disable the reports, which are unused and slow to build. In the released version, `metrics` is named
-        # `figures`.
-        actor.facts = actor.metrics = actor.figures = tuple
+        # Disable the reports, which are unused and slow to build.
+        actor.facts = actor.metrics = tuple
         # Actor states contain wall-clock times, so sending a report whenever they change would make the run
         # nondeterministic.
         if not self.is_scrubbing:
@@ -451,12 +445,15 @@ class SimulatedNode:
             make_store=lambda path, _keys: LoadedStore(self.disk, path),
         )
         applier = apply_actor.open_applier(self.config, store)
-        self.world.note("store", f"{self.name} opened at {applier.state.consistent_index}")
-        self.store_opened_at = self.world.now
-        self._slow_until, self.slow_replay_seconds = self.world.now + self.slow_replay_seconds, 0.0
+        self._store_opened(applier)
         actor = apply_actor.ApplyActor(setting, store, applier, self.disk)
         actor.damaged_files = shortfall
         return actor
+
+    def _store_opened(self, applier: Applier) -> None:
+        self.world.note("store", f"{self.name} opened at {applier.state.consistent_index}")
+        self.store_opened_at = self.world.now
+        self._slow_until, self.slow_replay_seconds = self.world.now + self.slow_replay_seconds, 0.0
 
     def _snapshot(self, setting: ActorContext) -> snapshot_actor.SnapshotActor:
         files = CheckpointFiles(
@@ -522,11 +519,6 @@ class SimulatedNode:
         """Roll the node back to the released version."""
         raise NotImplementedError
 
-    @property
-    def needs_old_rules(self) -> bool:
-        """Whether the node is running or will return to the released version, which cannot handle lost disks."""
-        return self.is_released or self.will_roll_back
-
     # --- crashes ---------------------------------------------------------------------------------
 
     def failed(self, address: Address, reason: BaseException) -> None:
@@ -542,7 +534,7 @@ class SimulatedNode:
 
     def crash_actor(self, address: Address) -> None:
         """Kill an actor, then restart it along with any actors that share its fate, as the supervisor would."""
-        if not self.is_up or (address == ETCD_GATEWAY and self.is_released):
+        if not self.is_up:
             return
         self.world.note("crash", f"{self.name} {address}")
         if self._plan is not None:
@@ -751,7 +743,7 @@ class SimulatedNode:
     def knows_versions(self) -> bool:
         """Return whether this node has learned that every member is running the current version."""
         applier = self._applier()
-        return applier is not None and not applier.members_without_auth
+        return applier is not None and not applier.outdated
 
     def _applier(self) -> Applier | None:
         process = self.processes.get(APPLY)

@@ -30,7 +30,7 @@ def await_preferred_leader(world: World, membership: Membership) -> bool:
 
     Return whether any waiting was necessary.
     """
-    if not _has_priorities(world) or world.is_upgraded:
+    if not _has_priorities(world):
         return False
 
     def is_right() -> bool:

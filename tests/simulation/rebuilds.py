@@ -39,7 +39,7 @@ class Rebuilds:
         """Stall every apply actor, and target the first member on which a read blocks, or else a random one."""
         if self._is_over():
             return
-        nodes = [each for each in self._nodes if each.is_wanted and not each.is_released]
+        nodes = [each for each in self._nodes if each.is_wanted]
         is_sprung = False
 
         def spring(node: SimulatedNode, gateway: Address | None) -> None:
@@ -61,7 +61,7 @@ class Rebuilds:
             self._world.after(_SNARE_SECONDS, lambda: spring(self._rng.choice(nodes), None))
 
     def _rebuild(self, node: SimulatedNode) -> None:
-        if WATCH not in node.processes or node.is_released:
+        if WATCH not in node.processes:
             return
         self._world.note("rebuild", node.name)
         # Suspend any pending disk fault so that it hits the actors instead of this call.

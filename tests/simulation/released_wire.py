@@ -1,74 +1,69 @@
-"""Translates messages between the released version and the current code within one simulation.
+"""Translates between the previous release and the current code within one simulation.
 
-Every message is encoded by one version and decoded by the other, as it would be on the wire, so neither version ever
-sees the other's objects.
+A message between members is encoded by one version and decoded by the other, as it would be on the wire. The actors of
+one member all have the same version, so their messages stay as they are, and are only copied for the invariants.
 """
 
 from __future__ import annotations
 
 from collections.abc import Iterator
 from contextlib import contextmanager
+from enum import Enum
 from functools import cache
 from importlib import import_module
 from typing import Any
 
 import msgspec
 
-from tests.compatibility.released_modules import PACKAGE, released_module
 from tests.doubles.mailbox import MemoryMailbox
-from tests.simulation.gateways import NativeSocket
+from tests.simulation.gateways import GatewayMailbox
+from tests.simulation.released_modules import PACKAGE, released_module
 from tests.simulation.snapshot_network import SimulatedFetcher, SimulatedListener
 from zetcd import errors
-from zetcd.messages import node
 from zetcd.messages.base import Message
 from zetcd.messages.codec import encode
 from zetcd.messages.snapshot import SnapshotRequest
-from zetcd.runtime.mailbox import Address, ReceivedMessage
+from zetcd.runtime.mailbox import Address
 from zetcd.runtime.peers.snapshot_socket import IncomingRequest, SnapshotReply
 
-#: An object from the released version, whose types are not available to the type checker.
+#: An object from the previous release, whose types are not available to the type checker.
 Released = Any
-_OLD_NAMES = {
-    "AuthQuery": "AuthQuestion",
-    "PeerActive": "AdmitterHeard",
-    "CheckpointNeeded": "CheckpointWanted",
-    "HashReply": "HashAnswer",
-    "StoredUsage": "StoredUse",
-    "MembersResponse": "MembersAnswer",
-    "MetricSample": "Figure",
-    "MetricsRequest": "FiguresRequest",
-    "LeaderResponse": "LeaderAnswer",
-    "NameResolved": "NameFound",
-    "ResolveNames": "NamesWanted",
-    "MetricsResponse": "NodeFigures",
-    "OverviewResult": "OverviewAnswer",
-    "WatchConsumed": "WatchTaken",
-    "BOOTSTRAP_TERM": "FOUNDING_TERM",
-    "FounderResponse": "FounderAnswer",
-    "LogIdentity": "Life",
-    "LocalResponse": "LocalAnswer",
-    "LivenessResponse": "LivenessAnswer",
-    "TopResult": "TopAnswer",
-}
-
-
-def counterpart(message: Message) -> Released:
-    """Convert a message to the other version by encoding and then decoding it."""
-    return _decoder(type(message)).decode(encode(message))
 
 
 @cache
-def _decoder(kind: type[Message]) -> msgspec.msgpack.Decoder[Released]:
+def _other(kind: type) -> Released:
+    """Return the class of the same name in the other version, or None if there is none."""
     package, _, name = kind.__module__.partition(".")
-    if kind.__name__ in node.__all__ and getattr(node, kind.__name__) is kind:
-        name = "messages.node"
-    module = import_module(f"zetcd.{name}") if package == PACKAGE else released_module(name)
-    return msgspec.msgpack.Decoder(getattr(module, _OLD_NAMES.get(kind.__name__, kind.__name__)))
+    try:
+        module = import_module(f"zetcd.{name}") if package == PACKAGE else released_module(name)
+    except ModuleNotFoundError:
+        return None
+    return getattr(module, kind.__name__, None)
+
+
+def counterpart(message: Message) -> Released:
+    """Convert a message between members to the other version by encoding and then decoding it."""
+    return msgspec.msgpack.decode(encode(message), type=_other(type(message)))
+
+
+def converted(value: Released, package: str) -> Released:
+    """Return ``value`` in the classes of ``package``, with the fields that both versions have."""
+    kind = type(value)
+    if kind is tuple:
+        return tuple(converted(each, package) for each in value)
+    source = kind.__module__.partition(".")[0]
+    if source == package or source not in ("zetcd", PACKAGE) or (other := _other(kind)) is None:
+        return value
+    if isinstance(value, Enum):
+        return other(value.value)
+    names = "_fields" if isinstance(value, tuple) else "__struct_fields__"
+    shared = (each for each in getattr(kind, names) if each in getattr(other, names))
+    return other(**{each: converted(getattr(value, each), package) for each in shared})
 
 
 @contextmanager
 def todays_errors() -> Iterator[None]:
-    """Re-raise errors from the released version as the current error class with the same name."""
+    """Re-raise errors from the previous release as the current error class with the same name."""
     try:
         yield
     except released_module("errors").ZetcdError as error:
@@ -76,44 +71,33 @@ def todays_errors() -> Iterator[None]:
 
 
 class ReleasedMailbox:
-    """Adapts a mailbox that carries current message types for use by an actor from the released version."""
+    """Adapts a mailbox for use by an actor of the previous release."""
 
     def __init__(self, mailbox: MemoryMailbox) -> None:
         """Wrap ``mailbox``."""
         self._mailbox = mailbox
-        self.address = mailbox.address
-        self.incarnation = mailbox.incarnation
-        self.flush = mailbox.flush
-        self.backlog = mailbox.backlog
-        self.has_backlog = mailbox.has_backlog
-        self.incarnation_of = mailbox.incarnation_of
-        self.send_encoded = mailbox.send_encoded
+        self.address = converted(mailbox.address, PACKAGE)
 
-    @property
-    def has_more(self) -> bool:
-        return self._mailbox.has_more
+    def __getattr__(self, name: str) -> Released:
+        return getattr(self._mailbox, name)
 
-    def send(self, to: Address, message: Released) -> bool:
-        return self._mailbox.send(to, counterpart(message))
-
-    def receive(self, limit: int) -> list[ReceivedMessage]:
-        received = self._mailbox.receive(limit)
-        return [each._replace(message=counterpart(each.message)) for each in received]
-
-
-class ReleasedSocket(NativeSocket):
-    """A client socket for a gateway running the released version."""
+    def send_encoded(self, to: Address, body: bytes) -> bool:
+        message = released_module(f"actors.{to.role.name.lower()}_actor").INBOX.decode(body)
+        if isinstance(self._mailbox, GatewayMailbox):
+            self._mailbox.note_sent(converted(message, "zetcd"))
+        return self._mailbox.send(to, message)
 
     def receive(self, limit: int) -> list[Released]:
-        return [each[:2] for each in super().receive(limit)]
-
-    def send(self, routing_id: bytes, frame: bytes) -> Released:
-        results = released_module("runtime.client_socket").SendResult
-        return results(super().send(routing_id, frame))
+        received = self._mailbox.receive(limit)
+        if isinstance(self._mailbox, GatewayMailbox):
+            for each in received:
+                if type(each.message).__module__.startswith(PACKAGE):
+                    self._mailbox.note_received(converted(each.message, "zetcd"))
+        return [converted(each, PACKAGE) for each in received]
 
 
 class ReleasedListener(SimulatedListener):
-    """The snapshot listener for a snapshot actor running the released version."""
+    """The snapshot listener for a snapshot actor of the previous release."""
 
     def receive(self, limit: int) -> list[IncomingRequest]:
         return [each._replace(request=counterpart(each.request)) for each in super().receive(limit)]
@@ -123,7 +107,7 @@ class ReleasedListener(SimulatedListener):
 
 
 class ReleasedFetcher(SimulatedFetcher):
-    """The snapshot fetcher for a snapshot actor running the released version."""
+    """The snapshot fetcher for a snapshot actor of the previous release."""
 
     def send(self, request: SnapshotRequest) -> bool:
         return super().send(counterpart(request))

@@ -193,10 +193,6 @@ class StoreSource:
         # Report a size of zero so that even short runs create many checkpoints.
         return BackendSize(0, 0)
 
-    def copy_bytes(self) -> int:
-        """Report a size of zero to the released version as well."""
-        return 0
-
     def begin_copy(self) -> StoreCopy:
         return StoreCopy(self)
 

@@ -12,18 +12,13 @@ import pytest
 
 from tests.compatibility import released
 from tests.compatibility.record import REVISION
-from tests.simulation.cluster import LIVENESS_SECONDS, Cluster, run_seed
+from tests.simulation.cluster import run_seed
 from tests.simulation.invariants.answers import MODELS
 from tests.simulation.lost_leaders import FOLLOWERS, LOSSES, run_lost_leader
 from tests.simulation.meetings import STORIES, run_meeting
 from tests.simulation.quiet import quiet_log
 from tests.simulation.stalls import run_stall
-from tests.simulation.world import FIRST_BACKGROUND_SEED, World
-from zetcd.messages.codec import encode
-from zetcd.messages.kv import PutRequest
-from zetcd.messages.node import ActorRole, Origin, ProposalBatch
-from zetcd.messages.raft import BoundProposal, EntryType, ForwardProposal
-from zetcd.runtime.peers.links import KIND_RAFT
+from tests.simulation.world import FIRST_BACKGROUND_SEED
 
 pytestmark = pytest.mark.simulation
 
@@ -75,7 +70,15 @@ _KINDS = (
 #: occurred.
 _UPGRADES = range(53, 113)
 _UPGRADES_MIN = 8
-_UPGRADE_KINDS = ("released leads", "today's leads", "released sends", "upgraded", "rolled back")
+_UPGRADE_KINDS = (
+    "released leads",
+    "today's leads",
+    "released sends",
+    "today's sends",
+    "upgraded",
+    "rolled back",
+    "undone",
+)
 
 
 def regressions() -> list[tuple[int, str]]:
@@ -194,24 +197,6 @@ def test_a_lost_leader_costs_no_write_and_no_lease() -> None:
             error.add_note(f"replay: make sim SEED={number} ELECTION=1")
             raise
     assert {*LOSSES, *FOLLOWERS, "fetched", "crash"} <= seen
-
-
-def test_a_leader_of_the_released_version_drops_a_bound_proposal() -> None:
-    """Random runs rarely roll a leader back while such a message is on its way."""
-    if not released.is_in_history():
-        pytest.skip(f"{REVISION} is not in this clone's history")
-    with quiet_log(), World(_THREE_MEMBERS, is_mild=True, is_upgraded=True) as world:
-        cluster = Cluster(world)
-        cluster._found()
-        world.run_until(LIVENESS_SECONDS)
-        *_, sender, leader = sorted(cluster.membership.members, key=lambda node: node.led_term)
-        origin = Origin(sender.node_id, ActorRole.GATEWAY, 0, 0)
-        for kind, value in ((BoundProposal, b"bound"), (ForwardProposal, b"unbound")):
-            entry = EntryType.NORMAL, encode(ProposalBatch(origin, 1, (PutRequest(b"k", value),)))
-            message = kind(sender.node_id, leader.node_id, leader.led_term, (entry,))
-            cluster.network.transmit(sender.node_id, leader.node_id, KIND_RAFT, encode(message))
-            world.run_until(world.now + 1.0)
-        assert list(cluster.reference.written) == [b"unbound"]
 
 
 @pytest.mark.timeout(600)

@@ -17,26 +17,33 @@ _DOWN_SECONDS: Final = (0.0, 0.3, 2.0)
 _CRASH_CHANCE: Final = 0.2
 #: The fraction of nodes that are rolled back immediately after their upgrade and then upgraded again.
 _ROLL_BACK_CHANCE: Final = 0.25
+#: The fraction of runs in which the whole upgrade is rolled back after it has finished.
+_UNDO_CHANCE: Final = 0.3
 
 
 class Upgrades:
-    """Upgrades all nodes that run the released version, in random order."""
+    """Upgrades all nodes that run the previous release, in random order."""
 
     def __init__(self, world: World, nodes: Sequence[SimulatedNode]) -> None:
         """Prepare to upgrade ``nodes``, whether or not they are members."""
         self._world = world
         self._rng = world.rng("upgrades")
         self._nodes = nodes
-        #: The node that was just upgraded or rolled back, if it must be handled again in the next step.
+        #: The node that was just upgraded, if it is rolled back in the next step.
         self._again: SimulatedNode | None = None
         rng = world.rng("roll-backs")
-        for node in nodes:
-            node.will_roll_back = node.is_released and rng.random() < _ROLL_BACK_CHANCE
+        self._to_roll_back = [
+            e for e in nodes if e.is_released and rng.random() < _ROLL_BACK_CHANCE
+        ]
+        #: Whether all nodes go back once all have been upgraded, and are then upgraded again.
+        self._is_undone = world.is_upgraded and rng.random() < _UNDO_CHANCE
+        self._going_back: list[SimulatedNode] = []
 
     @property
     def is_over(self) -> bool:
         """Whether all nodes have been upgraded and no rollbacks are pending."""
-        return not any(node.needs_old_rules for node in self._nodes)
+        is_pending = self._is_undone or self._going_back or self._to_roll_back
+        return not is_pending and not any(node.is_released for node in self._nodes)
 
     def start(self) -> None:
         """Schedule the first upgrade for shortly after the cluster is bootstrapped."""
@@ -45,9 +52,15 @@ class Upgrades:
 
     def _next(self) -> None:
         left = [node for node in self._nodes if node.is_released]
-        if not left and self._again is None:
+        if not left and self._again is None and self._is_undone:
+            self._world.note("undone", "all members")
+            self._is_undone, self._going_back = False, list(self._nodes)
+        if self.is_over:
             return
-        node = self._again or self._rng.choice(left)
+        node = self._again or next(iter(self._going_back), None) or self._rng.choice(left)
+        if node.is_held:
+            self._world.after(_LOOK_SECONDS, self._next)
+            return
         node.is_held = True
         if self._rng.random() < _CRASH_CHANCE:
             node.crash(is_power_loss=self._rng.random() < 0.5)
@@ -62,21 +75,12 @@ class Upgrades:
             return
         if node.is_released:
             node.upgrade()
-            self._again = node if node.will_roll_back else None
+            self._again = node if node in self._to_roll_back else None
         else:
-            if self._is_incomplete(node):
-                node.roll_back()
-            node.will_roll_back = False
-            self._again = node if node.is_released else None
+            node.roll_back()
+            (self._going_back or self._to_roll_back).remove(node)
+            self._again = None
         self._world.after(self._rng.choice(_DOWN_SECONDS), lambda: self._start(node))
-
-    def _is_incomplete(self, node: SimulatedNode) -> bool:
-        """Return whether ``node`` can safely be rolled back.
-
-        This requires that the upgrade remain incomplete even if one member is removed.
-        """
-        members = {each.id for each in node.last_table.members}
-        return sum(each.is_released and each.node_id in members for each in self._nodes) >= 2
 
     def _start(self, node: SimulatedNode) -> None:
         node.is_held = False

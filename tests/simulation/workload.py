@@ -136,7 +136,7 @@ class RandomClient(Client):
 
     def _put_with_ttl(self) -> Request:
         draws = self._draws
-        if not self.is_native or self.scene.is_mixed:
+        if not self.is_native:
             return draws.put()
         return PutTTLRequest(draws.key(), draws.value(), self.rng.randint(1, 4), draws.chance(0.5))
 
@@ -148,9 +148,6 @@ class RandomClient(Client):
         return EtcdRequest(RANGE_STREAM, message, pb.RangeStreamResponse)
 
     def _snapshot(self) -> Request:
-        if self.scene.is_mixed:
-            # The released version requires real LMDB to create a snapshot.
-            return StatusRequest()
         if self.is_native:
             return SnapshotReadRequest()
         return EtcdRequest(SNAPSHOT, pb.SnapshotRequest(), pb.SnapshotResponse)

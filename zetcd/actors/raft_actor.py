@@ -43,6 +43,7 @@ from zetcd.actors.repair.peer_activity import PeerActivity
 from zetcd.actors.run import ActorContext
 from zetcd.actors.state_text import facts_of
 from zetcd.common.scalars import NodeID
+from zetcd.common.version import LOG_VERSION_OF_PEERS_MIN
 from zetcd.config import Config
 from zetcd.core.raft.options import RaftStart
 from zetcd.core.raft.raw_node import RawNode
@@ -420,8 +421,8 @@ class RaftActor(Actor):
                 peers.respond_to_join(frame.body, applied, now)
             elif frame.kind == KIND_OTHER_CLUSTER:
                 peers.handle_other_cluster(frame)
-            elif not frame.log_version and self._versions.refuses_unversioned(frame.sender, now):
-                continue
+            elif frame.log_version < LOG_VERSION_OF_PEERS_MIN:
+                self._versions.log_refusal(frame.sender, peers.table.table.members, now)
             elif peers.record_contact(frame.sender, now):
                 self._metrics.received(frame.sender, len(frame.body), now)
                 self._on_frame(core, frame, now)
@@ -453,7 +454,7 @@ class RaftActor(Actor):
         else:
             core.step(message)
         if not core.is_foreign(frame.sender):
-            self._versions.record_version(frame, message, now)
+            self._versions.record_version(frame, message)
 
     def _perform(self, ready: Ready) -> None:
         """Carry out the work in a `Ready`, in the documented order."""

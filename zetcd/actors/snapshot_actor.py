@@ -26,7 +26,6 @@ from zetcd.actors.snapshot.space_watch import SpaceMonitor
 from zetcd.actors.snapshot.store_view import OpenedStore, StoreView
 from zetcd.actors.snapshot.transfer import SnapshotTransfer, listen_url
 from zetcd.common.keys.encryption import read_keys
-from zetcd.compat.snapshot_port import follow_version
 from zetcd.config import Config
 from zetcd.errors import NotCapable
 from zetcd.messages.cluster import AlarmRequest
@@ -117,7 +116,6 @@ class SnapshotActor(Actor):
         listener: SnapshotListener,
         fetcher: SnapshotFetcher,
         lanes: SnapshotLanes | None = None,
-        old_port: Callable[[MemberTable], bool] | None = None,
         pauses: CheckpointPauses = PAUSES,
         removals: GradualFileSystem | None = None,
         is_scrubbing: bool = False,
@@ -132,7 +130,6 @@ class SnapshotActor(Actor):
             listener: Receives checkpoint requests from peers.
             fetcher: Fetches checkpoints from peers.
             lanes: The peer port connections used by the listener and the fetcher.
-            old_port: Opens or closes the snapshot port used by members running 0.1.0.
             pauses: The checkpointer's polling and retry intervals.
             removals: The file system used by ``files``, if it frees disk blocks gradually.
             is_scrubbing: Whether to scan the member's files for damage.
@@ -174,7 +171,7 @@ class SnapshotActor(Actor):
         self._check = self._comparison(setting, rng, files)
         self._space = SpaceMonitor(config, incarnation, clock=clock, send_to_raft=to_raft)
         self.parts = self._list_parts(
-            setting, StoreView(open_store), lanes, old_port, removals or GradualFileSystem()
+            setting, StoreView(open_store), lanes, removals or GradualFileSystem()
         )
         self.is_ready = True
 
@@ -203,7 +200,6 @@ class SnapshotActor(Actor):
         setting: ActorContext,
         store: StoreView,
         lanes: SnapshotLanes | None,
-        old_port: Callable[[MemberTable], bool] | None,
         removals: GradualFileSystem,
     ) -> Parts:
         return Parts(
@@ -217,7 +213,6 @@ class SnapshotActor(Actor):
             parts.history_hold_part(self.mailbox, self._checkpointer, self._backups),
             parts.transfer_part(self._transfer),
             parts.lanes_part(lanes),
-            parts.old_port_part(self._transfer, old_port),
             *parts.disk_parts(Path(setting.config.disk_store_dir()), removals),
             parts.scrubber_part(self._scrubber, store, self.clock),
             # List the store after the parts that read from it, so that it is closed last.
@@ -274,10 +269,9 @@ def build(setting: ActorContext) -> tuple[Actor, Sequence[Pollable]]:
         rng,
         files,
         open_store=open_store,
-        listener=LaneListener(lanes, listener, has_chosen_port=has_chosen_port),
+        listener=LaneListener(lanes, listener),
         fetcher=LaneFetcher(lanes, fetcher),
         lanes=lanes,
-        old_port=None if has_chosen_port else partial(follow_version, listener, url),
         removals=filesystem,
         is_scrubbing=True,
     )

@@ -47,8 +47,7 @@ _KEY_PAUSE_SECONDS_MAX: Final = 6 * 3600.0
 #: A failure is reported if a running member does not start the requested checkpoint within this time.
 _CHECKPOINT_SECONDS_MAX: Final = 60.0
 NO_CHECKPOINT: Final = (
-    "the member has not started a checkpoint: make sure that the member is running version 0.3.0 or later and "
-    "has free disk space"
+    "the member has not started a checkpoint: make sure that it has free disk space"
 )
 #: The delay before retrying a failed upload.
 _PAUSE_SECONDS: Final = 60.0

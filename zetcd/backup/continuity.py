@@ -122,7 +122,7 @@ def archive_to_continue(first: StoredArchive, log: LogInfo) -> StoredArchive:
         if record is not None or (is_new and first.contents().segments):
             raise MemberNotReady(
                 "cannot determine whether this archive belongs to the member, because the member has no history "
-                "id yet; it will get one once it is running version 0.3.0 or later and has a leader"
+                "id yet; it will get one once it has a leader"
             )
         return first
     own = first.of_history(log.history)

@@ -272,7 +272,6 @@ def _cells(actor: ActorStatus) -> tuple[str, ...]:
         duration(actor.uptime_seconds),
         f"{actor.cpu_percent:.1f}",
         f"{actor.cpu_seconds:.1f}",
-        # Versions before 0.3.0 report only RSS.
         f"{(actor.memory_bytes or actor.rss_bytes) / _MIB:.1f}",
         str(actor.fds),
         str(actor.threads),

@@ -17,13 +17,9 @@ CLUSTER_VERSION: Final = f"{API_MINOR}.0"
 STORAGE_VERSION: Final = "3.6.0"
 
 #: The log version is incremented whenever log entries can contain something that earlier releases cannot apply. A
-#: feature is only used if every member supports the log version that introduced it. Release 0.1.0 uses version 0.
-#: Version 1 adds users, roles, limits and puts with a TTL.
-LOG_VERSION_USERS: Final = 1
-#: Log version 2 adds write rate limits and per-user limits on keys and bytes.
-LOG_VERSION_LIMITS: Final = 2
-#: Log version 3 adds fences and per-request budgets.
-LOG_VERSION_BUDGETS: Final = 3
+#: feature is only used if every member supports the log version that introduced it. Stored logs have all versions.
+#: Version 1 adds users, roles, limits and puts with a TTL. Version 2 adds write rate limits and per-user limits.
+#: Version 3 adds fences and per-request budgets.
 LOG_VERSION_FENCES: Final = 3
 #: Version 4 adds the cluster version (`zetcd.core.membership.cluster_version`) and the revision bump that is applied
 #: when forcing a new cluster.
@@ -34,10 +30,14 @@ LOG_VERSION_DIGEST: Final = 4
 LOG_VERSION_STANDBY: Final = 4
 #: The highest log version that this release supports.
 LOG_VERSION: Final = 4
+#: The lowest log version that a peer may have.
+LOG_VERSION_OF_PEERS_MIN: Final = 4
 #: The log version that a cluster uses after a downgrade.
 LOG_VERSION_PREVIOUS: Final = 3
-#: Earlier releases that use the same `LOG_VERSION`. A cluster can be rolled back to any of them without preparation.
+#: Earlier releases that use the same `LOG_VERSION`. A rollback to them has nothing to prepare.
 SAME_FORMATS: Final = ("0.4", "0.5", "0.6", "0.7", "0.8", "0.9", "0.10", "0.11", "0.12")
+#: The previous release, if it has `LOG_VERSION_PREVIOUS`, so that a rollback to it must be prepared.
+PREVIOUS_FORMATS: Final[tuple[str, ...]] = ()
 #: The release that introduced each log version.
 _FIRST_RELEASES: Final = ("0.1.0", "0.2.0", "0.2.0", "0.3.0", "0.4.0")
 _RELEASE: Final = re.compile(r"\d[\w.+-]{0,31}", re.ASCII)

@@ -277,8 +277,7 @@ class SnapshotConfig:
     #: for the log.
     write_bytes_per_second: int = setting(64 * MIB, "bytes/s", low=1 * MIB, high=64 * GIB)
     #: Port on which snapshots are served to peers. The host is taken from the first URL in ``listen-peer-urls``. If 0,
-    #: the peer port is used, and an additional system-assigned port is opened as long as any member might be running
-    #: 0.1.0.
+    #: the peer port is used.
     port: int = setting(0, "port; 0 = use the peer port", low=0, high=65_535)
     #: Maximum combined rate at which snapshots are sent to peers. This limit reserves network bandwidth for heartbeats.
     send_bytes_per_second: int = setting(64 * MIB, "bytes/s", low=64 * KIB, high=64 * GIB)

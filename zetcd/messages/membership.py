@@ -16,7 +16,7 @@ class MemberVersion(Message, frozen=True):
     id: NodeID
     #: The member's `zetcd.common.version.LOG_VERSION`.
     log_version: int
-    #: The member's release, such as "0.3.0". If the member did not report a release, this is the earliest release with
+    #: The member's release, such as "0.13.0". If the member did not report a release, this is the earliest release with
     #: the same log version, or empty if no such release is known.
     release: str
 
@@ -25,8 +25,6 @@ class RunningVersions(Message, frozen=True, tag=249):
     """raft → apply, on `Hello` and after every change: reports the last known version of each member."""
 
     versions: tuple[MemberVersion, ...]
-    #: The members that were just observed running release 0.1.0, which does not publish its version.
-    oldest: tuple[NodeID, ...] = ()
 
 
 class MemberTable(Message, frozen=True, tag=209):
@@ -35,14 +33,8 @@ class MemberTable(Message, frozen=True, tag=209):
     members: tuple[Member, ...]
     #: The records of removed members, as of the time they were removed. Their ids are never reused.
     removed: tuple[Member, ...] = ()
-    #: The members running a release that cannot apply user changes, role changes or puts with a TTL. These requests
-    #: must not be proposed unless this list is empty.
-    without_users: tuple[NodeID, ...] = ()
     #: The id of the key used to encrypt proposals, or empty if proposals are not encrypted.
     encryption_keys: tuple[int, ...] = ()
-    #: The members whose log version is lower than `zetcd.common.version.LOG_VERSION_LIMITS`, including those listed in
-    #: ``without_users``.
-    outdated: tuple[NodeID, ...] = ()
     #: The explanation to return when writes are rejected because they cannot be encrypted, or empty if writes are
     #: allowed.
     write_refusal: str = ""

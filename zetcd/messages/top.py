@@ -86,9 +86,6 @@ class MemberTraffic(Message, frozen=True):
     gateways: tuple[GatewayTraffic, ...] = ()
     #: The names of the gateways that did not respond.
     silent_gateways: tuple[str, ...] = ()
-    #: Whether the member is running an older release that does not collect traffic statistics. If this is false and no
-    #: gateways are listed, the member did not respond.
-    is_older: bool = False
 
 
 class TopQuery(Message, frozen=True, tag=188):

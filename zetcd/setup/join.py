@@ -44,10 +44,8 @@ def join(host: Host, place: MemberAddress, secret_file: Path, replaced: str) -> 
     with admin.connect_as_root(secret) as client:
         members = client.member_list().members
         seen = overview.from_json(client.call(OverviewRequest(), OverviewResponse).overview)
-        # A member of 0.5.0 reports only its quota.
-        shared = seen.settings or {"quota-backend-bytes": str(client.status().db_size_quota or -1)}
         peers = [url for each in members for url in each.peer_urls]
-        planned = install.plan(host, place, peers, shared)
+        planned = install.plan(host, place, peers, seen.settings)
         config = planned.config
         own = _existing_member(host, config, members)
         if own is None:

@@ -185,10 +185,7 @@ def standby_units(host: Host) -> dict[str, str]:
 
 
 def archiver_unit(host: Host) -> str:
-    """Return the contents of ``zetcd-archive.service``.
-
-    systemd expands the variables, so the unit also runs release 0.5.0 after a roll-back.
-    """
+    """Return the contents of ``zetcd-archive.service``."""
     command = exec_line("backup", "run", str(host.config_file))
     return _ARCHIVER.format(
         files="\n".join(f"EnvironmentFile={host.directory / each}" for each in _ARCHIVER_FILES),

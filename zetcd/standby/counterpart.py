@@ -149,7 +149,7 @@ def _other_side(source: SourceClient, own: ClusterState) -> ClusterState | None:
 
 
 def _side_without_role(source: SourceClient, own: ClusterState) -> ClusterState | None:
-    """Infer the state of a cluster that does not report its role (etcd, or zetcd before 0.5.0).
+    """Infer the state of a cluster that does not report its role (etcd).
 
     Such a cluster is assumed to be a primary if it serves a linearizable read.
     """

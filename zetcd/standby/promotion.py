@@ -86,8 +86,8 @@ def promote(
             _commit_claim(member, claim(status.record))
             report(
                 "If the old primary comes back, it will be stopped by the first replicator that "
-                "can reach both clusters. However, replicators cannot stop an etcd cluster, or a zetcd "
-                "cluster older than 0.5.0. Do not let clients use the old primary until you have reseeded it."
+                "can reach both clusters. However, replicators cannot stop an etcd cluster. "
+                "Do not let clients use the old primary until you have reseeded it."
             )
 
 

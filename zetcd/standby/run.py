@@ -120,8 +120,7 @@ class Replicator:
         with self._changed:
             if self._core.status is None and (status is None or apply is not None):
                 # Get the role from the supervisor, because the member's socket may not be open. A primary opens the
-                # socket only after the replicator's first report. In version 0.4.0, a primary opens it only during a
-                # cutover.
+                # socket only after the replicator's first report.
                 is_primary = apply is not None and apply.standby_phase is None
                 self._core.set_role(is_primary=is_primary, now=monotonic())
         with suppress(OSError, ConfigError):

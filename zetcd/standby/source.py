@@ -238,7 +238,7 @@ class SourceClient:
     ) -> tuple[int, S] | None:
         """Make a call like `call_zetcd`, but return None if the source does not implement it.
 
-        This happens when the source is etcd or an older zetcd release.
+        This happens when the source is etcd.
         """
         if type(request) not in self._unimplemented:
             try:

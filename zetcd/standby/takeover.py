@@ -49,9 +49,8 @@ _SECOND: Final = (
     "cutover to finish, then run this command again to see the result."
 )
 _OUTDATED: Final = (
-    "The source is a zetcd cluster whose version does not support pausing clients. Upgrade all of its members "
-    "to 0.4.0 or later. If the source is being downgraded, cancel the downgrade instead. The standby will keep "
-    "replicating in the meantime."
+    "The source is a zetcd cluster that cannot pause its clients. Upgrade all of its members, or cancel its "
+    "downgrade. The standby will keep replicating in the meantime."
 )
 
 

@@ -15,8 +15,8 @@ from zetcd.standby.source import SourceClient
 #: How long to wait for a replicator to retry and for its report to show up in the verdict.
 _TIMEOUT_SECONDS: Final = 4.0
 UNCHECKED_WARNING: Final = (
-    "Reverse replication was not checked, because the source does not appear to have a replicator of version "
-    "0.5.0 or later. Without a replicator, the source will not replicate from this cluster."
+    "Reverse replication was not checked, because the source does not appear to have a replicator. "
+    "Without a replicator, the source will not replicate from this cluster."
 )
 _CAUSES: Final[dict[str, str]] = {
     ReplicationObstacle.UNREACHABLE: "cannot connect to this cluster",

@@ -92,12 +92,11 @@ class NodeStatus(msgspec.Struct, frozen=True):
     actors: tuple[ActorStatus, ...] = ()
     #: The archive status, or None if continuous backup is not in use.
     archive: ArchiveSummary | None = None
-    #: The cluster's health verdict, or None if the node is running a version older than 0.3.0.
+    #: The cluster's health verdict, or None if there is none.
     verdict: Verdict | None = None
-    #: Structured state for each actor. For nodes older than 0.5.0, `status_query` derives this from the actors'
-    #: ``facts``.
+    #: Structured state for each actor.
     states: ActorStates = ActorStates()
-    #: The member's repair status. Empty if the node is running a version older than 0.5.0.
+    #: The member's repair status.
     repair: RepairCondition = RepairCondition()
 
     def fact(self, role: str, key: str) -> str:

@@ -9,7 +9,6 @@ from __future__ import annotations
 from collections.abc import Sequence
 from typing import Final
 
-from zetcd.common.version import minor_of
 from zetcd.health.quota.findings import pressure_of
 from zetcd.health.verdict.roster import roster_of
 from zetcd.messages.cluster import Member
@@ -33,7 +32,6 @@ _VIEW_SECONDS: Final = 3.0
 _FLOWS_MAX: Final = 256
 #: The lower bound on each gateway's share of the flow limit.
 _GATEWAY_FLOWS_MIN: Final = 16
-_FIRST_RELEASE: Final = (0, 4)
 _decode: Final = decoder_of(MemberTraffic).decode
 
 
@@ -132,11 +130,8 @@ def _traffic_of(member: Member, view: ClusterView) -> MemberTraffic | None:
     """
     name = member.name or f"{member.id:x}"
     report = next((each for each in view.reports if each.id == member.id), None)
-    release = dict(view.versions).get(member.id, "") if report is None else report.version
-    is_older = (minor_of(release) or _FIRST_RELEASE) < _FIRST_RELEASE or not release
-    if report is None or is_older:
-        is_running = report is not None or member.id in view.reached
-        return MemberTraffic(name, is_older=is_older and is_running)
+    if report is None:
+        return MemberTraffic(name)
     try:
         return _decode(report.condition.traffic) if report.condition.traffic else None
     except DECODE_ERRORS:

@@ -86,7 +86,10 @@ def test_every_case_has_a_test() -> None:
     tests = [
         test for each in modules for name, test in vars(each).items() if name.startswith("test_")
     ]
-    assert {number for test in tests for number in getattr(test, "cases", ())} == {*range(1, 94)}
+    assert {number for test in tests for number in getattr(test, "cases", ())} == {
+        *range(1, 92),
+        93,
+    }
 
 
 @case(*TABLES)

@@ -9,11 +9,9 @@ from pathlib import Path
 
 import pytest
 
-from tests.compatibility import released
-from tests.compatibility.restarts import upgrade
 from tests.differential.servers import started_etcd
 from tests.integration.checkpointing import events, fact, frequent, newest_checkpoint
-from tests.integration.cluster import PATIENCE_SECONDS, Node, wait_until
+from tests.integration.cluster import Node, wait_until
 from tests.integration.etcd_api.auth_cases import (
     BAD_LOGIN,
     BAD_TOKEN,
@@ -24,7 +22,6 @@ from tests.integration.etcd_api.auth_cases import (
     ROOT,
     TABLES,
 )
-from tests.integration.etcd_api.auth_etcdctl import Etcdctl
 from tests.integration.etcd_api.auth_scene import (
     MARKS,
     Scene,
@@ -41,7 +38,6 @@ from tests.integration.etcd_api.auth_ways import (
     Grpc,
     Native,
     Ports,
-    Refused,
     Way,
     Who,
 )
@@ -49,8 +45,7 @@ from tests.integration.etcd_api.go_programs import program
 from tests.integration.joining import new_node
 from tests.integration.snapshot_files import auth_buckets, make_member
 from tests.integration.tampering import discard_store
-from zetcd.client import Client
-from zetcd.errors import AuthOldRevision, NotCapable
+from zetcd.errors import AuthOldRevision
 from zetcd.gateway.etcd.proto import rpc_pb2 as pb
 
 pytestmark = MARKS
@@ -212,32 +207,3 @@ def test_users_come_from_etcd_and_go_back_unchanged(tmp_path: Path) -> None:
                 assert way.ask(caller(way, call.user), call.method, call.request) == call.expected
             second.write_bytes(as_root(way)("Maintenance.Snapshot", pb.SnapshotRequest()))
             assert auth_buckets(second) == auth_buckets(first), way
-
-
-@case(92)
-def test_an_earlier_member_keeps_authentication_off(tmp_path: Path) -> None:
-    if not released.is_in_history():
-        pytest.skip("the released version is not in this clone's history")
-    (tmp_path / "released").mkdir()
-    scene = Scene(tmp_path, size=2)
-    today, earlier = scene.cluster.nodes
-    for node in (today, earlier):
-        node.write_config(f"{today.name}={today.peer_url},{earlier.name}={earlier.peer_url}")
-    today.environment = earlier.environment = released.unpack(tmp_path / "released")
-
-    def names_it(way: Way) -> bool:
-        with pytest.raises(Refused) as caught:
-            way.call(Who(), "Auth.AuthEnable", pb.AuthEnableRequest())
-        assert caught.value.status == ("FAILED_PRECONDITION", "etcdserver: not capable")
-        # etcdctl does not print gRPC trailers.
-        return isinstance(way, Etcdctl) or f"upgrade {earlier.name} first;" in str(caught.value)
-
-    with scene.cluster:
-        upgrade(today)
-        for way in scene.ways():
-            wait_until(partial(names_it, way), f"{way} names the earlier member alone")
-        with (
-            Client(f"http://127.0.0.1:{today.client_port}", timeout=PATIENCE_SECONDS) as client,
-            pytest.raises(NotCapable, match=earlier.name),
-        ):
-            client.auth_enable()

@@ -131,25 +131,11 @@ def test_only_an_etcd_whose_fence_is_weak_is_refused_near_its_quota(tmp_path):
 
 
 @pytest.mark.skipif(not is_in_history(), reason="needs the history of this repository")
-def test_a_zetcd_source_of_0_3_0_is_followed_and_replaced_after_its_upgrade(tmp_path, encrypted):
-    old = Cluster(tmp_path / "east", 1, encrypted)
-    (node,) = old.nodes
-    node.environment = environment_of("0.3.0")
-    with old, Standby(tmp_path / "west", with_users(old), extra=encrypted) as standby:
-        lease = follow(standby)
-        assert "pass-to" not in cut_over(standby, "Upgrade all of its members to 0.4.0")
-
-        node.stop()
-        node.environment = {}
-        node.start()
-        wait_until(lambda: serves(standby.origin), "the source serves again")
-        standby.wait_following()
-        assert "The source is now this cluster's standby." in take_over(standby, lease)
-
-
 def test_a_zetcd_source_that_is_prepared_to_go_back_is_refused(tmp_path):
-    with Cluster(tmp_path / "east", 1) as east, Standby(tmp_path / "west", Zetcd(east)) as standby:
+    east = Cluster(tmp_path / "east", 1)
+    east.nodes[0].environment = environment_of("0.12.0")
+    with east, Standby(tmp_path / "west", Zetcd(east)) as standby:
         with Client(east.endpoints, timeout=PATIENCE_SECONDS) as client:
             client.call_any(DowngradeRequest(DowngradeAction.ENABLE, "0.3"))
         standby.wait_following()
-        cut_over(standby, "Upgrade all of its members to 0.4.0")
+        cut_over(standby, "cancel its downgrade")

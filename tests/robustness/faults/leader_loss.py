@@ -7,6 +7,7 @@ import time
 from collections.abc import Iterator, Sequence
 from typing import Final
 
+from tests.compatibility.record import PREVIOUS_RELEASE
 from tests.integration.monitoring import metrics
 from tests.rig.events import absent
 from tests.rig.node import Node
@@ -18,8 +19,6 @@ from tests.waiting import wait_until
 
 #: With this setting, a slow recovery shows as a long pause, and a failed call always means that it was lost.
 PATIENT_GATEWAY: Final = f'[gateway]\nrequest-timeout = "{CALL_SECONDS_MAX}s"\n'
-#: The last release that relays proposals to the leader of a later term.
-_UNBOUND_RELEASE: Final = "0.8.0"
 
 
 class LeaderLoss:
@@ -82,8 +81,9 @@ def _repeated_writes(nodes: Sequence[Node]) -> int:
 
 
 class _Mixed(Fault):
-    """Base class for faults in a cluster whose first member runs an earlier release."""
+    """Base class for faults in a cluster whose first member runs the previous release."""
 
+    release = PREVIOUS_RELEASE
     row = 23
     slowdown = 3
 
@@ -96,9 +96,7 @@ class _Mixed(Fault):
 class MixedResets(_Mixed):
     """Lets each member lead in turn, resets the links of every member, and then kills the leader."""
 
-    #: The last release whose followers ignore a closed connection.
-    release = "0.9.0"
-    name = f"links are reset and leaders killed among {release} and this release"
+    name = "links are reset and leaders killed among the previous and this release"
     is_proxied = True
 
     def inject(self, stage: Stage) -> None:
@@ -123,16 +121,15 @@ class MixedResets(_Mixed):
 
 
 class MixedLeaders(_Mixed):
-    """Kills and freezes leaders of both releases, in a cluster whose first member does not bind proposals to terms."""
+    """Kills and freezes leaders of both releases."""
 
-    release = _UNBOUND_RELEASE
-    name = f"leaders of {release} and of this release are killed and frozen"
+    name = "leaders of the previous and of this release are killed and frozen"
     extra = PATIENT_GATEWAY
     has_many_checkpoints = False
 
     def inject(self, stage: Stage) -> None:
         old, first, second = stage.cluster.nodes
-        assert [_is_old(each) for each in stage.cluster.nodes] == [True, False, False]
+        assert _release(old) == PREVIOUS_RELEASE != _release(first)
         steps = ((first, "killed"), (old, "frozen"), (second, "frozen"), (old, "killed"))
         repeated = sum(self._lose(stage, leader, way) for leader, way in steps)
         stage.expect(repeated > 0, "no write was proposed again")
@@ -142,25 +139,19 @@ class MixedLeaders(_Mixed):
         cluster = stage.cluster
         wait_until(lambda: all_vote(target), "the cluster can lose a member")
         cluster.move_leader(target)
-        leader, term = cluster.leader_and_term()
+        leader = cluster.leader()
         others = [each for each in cluster.nodes if each is not leader]
         loss = LeaderLoss(stage, leader, others)
         with loss.observed(ttl=10):
             pause = loss.strike(way)
         stage.strikes += 1
-        successor, last_term = cluster.leader_and_term()
-        # In a further election, which a busy machine can cause, a leader of the earlier release may have been lost.
-        is_promised = not _is_old(leader) and last_term == term + 1
+        successor = cluster.leader()
         loss.report(
             f"{_release(leader)} {way}, {_release(successor)} leads: pause {pause:.2f} s",
-            [each for each in others if is_promised and not _is_old(each)],
+            others,
         )
         return loss.repeated
 
 
 def _release(node: Node) -> str:
     return wait_until(node.status, f"{node.name} responds").version
-
-
-def _is_old(node: Node) -> bool:
-    return _release(node) == _UNBOUND_RELEASE

@@ -197,16 +197,12 @@ _LOCAL: Final = (
 
 
 def _is_linearizable(call: Call, kind: type | str, request) -> bool:
-    if kind in _LOCAL or (call.is_released and _only_reads(request)):
+    if kind in _LOCAL:
         return False
     if kind is lease.LeaseLeasesRequest:
         # etcd serves this request locally, without contacting other members.
         return call.is_native
     return getattr(request, "linearizable", True) and not is_serializable(request)
-
-
-def _only_reads(request) -> bool:
-    return all(isinstance(each, kv.RangeRequest) for each in operations_of(request))
 
 
 def _revisions_of(request) -> list[int]:
@@ -260,7 +256,6 @@ _REFUSALS: Final[Mapping[type, Callable[[Window, object], bool]]] = {
     errors.NotCapable: lambda window, _: any(
         each.log_version < LOG_VERSION_FENCES for each in window.moments
     ),
-    errors.UnknownMessage: lambda window, _: window.call.is_released,
     errors.MutexSessionExpired: _has_lost_key,
     errors.ElectionNotLeader: _has_lost_key,
     # As in etcd, these two errors depend on the local state of the responding member.

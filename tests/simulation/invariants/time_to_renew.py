@@ -34,7 +34,7 @@ class TimeToRenew(Invariant):
         self._checked: Index = 0
 
     def leader(self, node: Observed, message: LeaderInfo) -> None:
-        if message.role is Role.LEADER and not node.is_released and message.term not in self._ends:
+        if message.role is Role.LEADER and message.term not in self._ends:
             self._starting[message.term] = node.node_id
 
     def applied(self, node: Observed, applier: Applier) -> None:

@@ -50,7 +50,7 @@ class WatchOrder:
         if response.created:
             self._created(revision, now)
         elif response.canceled:
-            is_late = revision >= self._told or self._call.is_released
+            is_late = revision >= self._told
             self._require(is_late, "watch revisions", f"revision {self._told} was told before")
         else:
             self._delivered(response.events, revision)
@@ -61,8 +61,6 @@ class WatchOrder:
         if self._request.start_revision:
             return
         self.next_revision = revision + 1
-        if call.is_released:
-            return
         is_caught_up = revision >= moments[call.lacked_index].revision
         self._require(is_caught_up, "caught up", "the member has not caught up yet")
         is_fresh = revision >= moments[call.first_index].revision

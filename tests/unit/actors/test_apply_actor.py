@@ -23,6 +23,7 @@ from zetcd.actors.apply.members import own_member
 from zetcd.actors.apply.store_failures import distrust_store, store_failed
 from zetcd.actors.apply_actor import ApplyActor
 from zetcd.actors.run import ActorContext
+from zetcd.common.version import LOG_VERSION
 from zetcd.core.apply.tables import LOG_VERSION_PREFIX
 from zetcd.core.mvcc.backend import Table
 from zetcd.errors import ExitCode, LeaseNotFound
@@ -214,14 +215,20 @@ def forget_versions(node: MemoryNode) -> None:
 def test_upgraded_members_learn_what_the_others_can_execute(cluster: MemoryCluster) -> None:
     cluster.start()
     cluster.advance(3.0)
-    assert [each.gateway.of(MemberTable)[-1].without_users for each in cluster.nodes] == [()] * 3
+    assert [each.gateway.of(MemberTable)[-1].log_version for each in cluster.nodes] == [
+        LOG_VERSION
+    ] * 3
     for node in cluster.nodes:
         forget_versions(node)
     for node in cluster.nodes:
         node.start(APPLY)
         cluster.advance(3.0)
-        assert any(table.without_users for table in node.gateway.of(MemberTable))
-    assert [each.gateway.of(MemberTable)[-1].without_users for each in cluster.nodes] == [()] * 3
+        assert any(
+            table.versions and not table.log_version for table in node.gateway.of(MemberTable)
+        )
+    assert [each.gateway.of(MemberTable)[-1].log_version for each in cluster.nodes] == [
+        LOG_VERSION
+    ] * 3
     # No further entries are proposed after that.
     before = cluster.nodes[0].status().last_index
     cluster.advance(5.0)

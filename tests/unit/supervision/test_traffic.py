@@ -17,10 +17,7 @@ MEMBERS = tuple(Member(number, name) for number, name in enumerate("abcd", 1))
 
 def view(**condition):
     """Return member a's view, in which b is reporting, c is running the previous release and d is down."""
-    reports = (
-        MemberReport(2, "b", "0.4.0", condition=NodeCondition(**condition)),
-        MemberReport(3, "c", "0.3.0"),
-    )
+    reports = (MemberReport(2, "b", "0.4.0", condition=NodeCondition(**condition)),)
     return ClusterView(1, MemberReport(1, "a", "0.4.0"), MEMBERS, reports, (2, 3))
 
 
@@ -52,7 +49,7 @@ def test_the_answer_waits_only_for_members_that_can_answer():
         (
             MemberTraffic("a", (TRAFFIC,)),
             other,
-            MemberTraffic("c", is_older=True),
+            MemberTraffic("c"),
             MemberTraffic("d"),
         )
     ]

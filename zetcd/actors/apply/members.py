@@ -10,14 +10,13 @@ from zetcd.actors.actor import RAFT, SNAPSHOT, gateway_addresses
 from zetcd.actors.apply.proposer import Proposer
 from zetcd.actors.apply.store_encryption import StoreEncryption
 from zetcd.common.keys.encryption import EncryptionKeys
-from zetcd.common.version import LOG_VERSION_LIMITS, LOG_VERSION_USERS, first_release_with
-from zetcd.compat.old_peers import corrections
+from zetcd.common.version import first_release_with
 from zetcd.config import Config
 from zetcd.config.native_urls import all_urls
 from zetcd.core.apply import Applier
 from zetcd.core.membership import Publication
 from zetcd.core.membership.cluster_version import due_upgrade
-from zetcd.core.membership.versions import older_than, versions_of
+from zetcd.core.membership.versions import versions_of
 from zetcd.messages.cluster import ClusterVersionRequest, Member
 from zetcd.messages.node import MemberTable, MemberVersion, Requirement, RunningVersions
 from zetcd.runtime.mailbox import Mailbox
@@ -73,9 +72,7 @@ class Members:
         return MemberTable(
             applier.members,
             applier.removed,
-            older_than(LOG_VERSION_USERS, versions),
-            (agreed.log_key,) if agreed is not None and agreed.log_key else (),
-            older_than(LOG_VERSION_LIMITS, versions),
+            encryption_keys=(agreed.log_key,) if agreed is not None and agreed.log_key else (),
             write_refusal="" if agreed is None else agreed.refusal,
             log_version=min((each.log_version for each in versions), default=0),
             versions=versions,
@@ -121,14 +118,11 @@ class Members:
             self._proposer.propose(self._upgrade, needs)
 
     def record_versions(self, running: RunningVersions) -> None:
-        """Record which version each member is running, and propose updates if the published versions are stale."""
-        applier = self._applier
+        """Record which version each member is running, and send the member table if that changes it."""
         before = self.table()
         self._running = running.versions
         if self.table() != before:
             self.send_table()
-        for request in corrections(applier.members, applier.published_version, running.oldest):
-            self._proposer.propose(request)
 
     def changed(self, *, is_caught_up: bool) -> None:
         """Recheck this member's published details and the shared encryption key after the member table changes."""

@@ -1,8 +1,7 @@
 """Exchanges health reports with peers, and collects the data for the health verdict (`zetcd.health`).
 
-Each report is sent in a `PeerIntroduction` with no URLs, which versions before 0.3.0 silently ignore. Reports have no
-effect on consensus. A lost or incorrect report affects only the status shown to users and whether this member sends its
-clients to other members.
+Each report is sent in a `PeerIntroduction` with no URLs. Reports have no effect on consensus. A lost or incorrect
+report affects only the status shown to users and whether this member sends its clients to other members.
 """
 
 from __future__ import annotations
@@ -40,7 +39,6 @@ from zetcd.runtime.peers.times import PeerTimeouts
 _INTERVAL_SECONDS: Final = 0.5
 #: A health report remains valid for this many seconds or two election timeouts, whichever is longer.
 _FRESH_SECONDS: Final = 2.0
-_WITHOUT_REPORTS: Final = ("", "0.1.0", "0.2.0")
 #: A follower is considered to be lagging if it is missing entries that were committed this long ago.
 _BEHIND_SECONDS: Final = 5.0
 _ELECTIONS_SECONDS: Final = 900.0
@@ -193,14 +191,6 @@ class HealthExchange:
         self._reports = {each: held for each, held in self._reports.items() if held[1] >= since}
         self._distances.retain(self._reports)
         heard, table = self._peers.connected(now), self._peers.table.table
-        # Followers running older versions do not send messages to each other, so an open connection is the only sign
-        # that they are up.
-        reporting = {each.id for each in table.versions if each.release not in _WITHOUT_REPORTS}
-        connected = [
-            each.id
-            for each in table.members
-            if each.name and each.id not in reporting and self._links.is_connected(each.id)
-        ]
         # Members that belong to different cluster histories can have the same id.
         foreign = {} if core is None else self._foreign_members(core)
         return ClusterView(
@@ -210,7 +200,7 @@ class HealthExchange:
             reports=tuple(
                 report for report, _ in self._reports.values() if report.id not in foreign
             ),
-            reached=tuple(sorted({*heard, *connected}.difference(foreign))),
+            reached=tuple(sorted(heard.difference(foreign))),
             versions=tuple((each.id, each.release) for each in table.versions),
             at_damage_limit=tuple(sorted(self._at_damage_limit)),
         )

@@ -88,8 +88,7 @@ _NOT_ADMITTED: Final = (
     "this member's log is new, and the leader has not admitted it yet: it has no vote"
 )
 _NOT_ADMITTED_ADVICE: Final = (
-    "wait for this member to catch up. If the problem persists, start any members that are down, and upgrade "
-    "the leader if it is running version 0.1.0"
+    "wait for this member to catch up. If the problem persists, start any members that are down"
 )
 
 

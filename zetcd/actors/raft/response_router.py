@@ -25,7 +25,6 @@ class ResponseRouter:
             self._links.send(origin.node_id, encode(response), kind=KIND_CONTROL)
             return
         to = Address(origin.role, origin.instance)
-        # A leader running version 0.1.0 omits the origin's ``start_id``.
-        is_of_this_start = origin.start_id in (0, self._start_id)
+        is_of_this_start = origin.start_id == self._start_id
         if is_of_this_start and self._mailbox.incarnation_of(to) == origin.incarnation:
             self._mailbox.send(to, response)

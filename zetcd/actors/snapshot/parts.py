@@ -2,7 +2,6 @@
 
 from __future__ import annotations
 
-from collections.abc import Callable
 from functools import partial
 from pathlib import Path
 from typing import Final
@@ -193,19 +192,6 @@ def transfer_part(transfer: SnapshotTransfer) -> Part:
         facts=transfer.facts,
         close=transfer.close,
     )
-
-
-def old_port_part(transfer: SnapshotTransfer, follow: Callable[[MemberTable], bool] | None) -> Part:
-    """Return the actor part that opens and closes the legacy snapshot port (`zetcd.compat.snapshot_port`).
-
-    The part also tells the raft actor which URLs to advertise.
-    """
-
-    def on_members(sender: Address, table: MemberTable, _now: float) -> None:
-        if sender == APPLY and follow is not None and follow(table):
-            transfer.raft_started()
-
-    return Part(handlers(on_timed_from(MemberTable, on_members)))
 
 
 def lanes_part(lanes: SnapshotLanes | None) -> Part:

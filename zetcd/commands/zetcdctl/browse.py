@@ -57,14 +57,12 @@ def _is_json(cli: Cli) -> bool:
     return cli.flags.write_out == "json"
 
 
-def _call(cli: Cli, request: browse.BrowseRequest, kind: type[R], since: str = "0.3.0") -> R:
+def _call(cli: Cli, request: browse.BrowseRequest, kind: type[R]) -> R:
     try:
         return cli.client.call(request, kind)
     except ZetcdError as error:
         if isinstance(error, UnknownMessage) or error.code is Code.UNIMPLEMENTED:
-            raise NotCapable(
-                f"this command requires a member running zetcd {since} or later"
-            ) from None
+            raise NotCapable("this command requires a member running zetcd") from None
         raise
 
 
@@ -219,7 +217,7 @@ def du(cli: Cli, *, prefix: bytes, separator: bytes, limit: int, consistency: st
     largest = LargestChildren(request, limit)
     try:
         while largest.request is not None:
-            page = _call(cli, largest.request, browse.SizesResponse, "0.4.0")
+            page = _call(cli, largest.request, browse.SizesResponse)
             largest.add(page)
             show_progress(progress_text(largest.total, page.keys_left) if page.next else "")
     finally:

@@ -37,7 +37,7 @@ def _query(cli: Cli, action: DowngradeAction, arguments: tuple[str, ...]) -> Dow
 def validate(cli: Cli, arguments: tuple[str, ...]) -> None:
     """Check whether a downgrade is possible.
 
-    This command validates the target version and checks that the store has enough space. It makes no changes.
+    This command validates the target version. It makes no changes.
     """
     _query(cli, DowngradeAction.VALIDATE, arguments)
     emit(b"Downgrade validate success\n")

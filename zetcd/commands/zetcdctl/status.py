@@ -24,7 +24,7 @@ from zetcd.messages.request_text import printable
 
 #: The polling interval, which matches how often members exchange reports.
 POLL_SECONDS: Final = 0.5
-_TOO_OLD: Final = "the endpoint is not running zetcd 0.3.0 or later."
+_NOT_ZETCD: Final = "the endpoint is not running zetcd."
 
 
 class EndpointResponse(NamedTuple):
@@ -52,8 +52,10 @@ def _query(cli: Cli, endpoint: str) -> EndpointResponse:
         with cli.connect(options) as client:
             return EndpointResponse(endpoint, client.health())
     except ZetcdError as error:
-        is_old = isinstance(error, (NotCapable, UnknownMessage)) or error.code is Code.UNIMPLEMENTED
-        return EndpointResponse(endpoint, None, _TOO_OLD if is_old else str(error))
+        is_foreign = (
+            isinstance(error, (NotCapable, UnknownMessage)) or error.code is Code.UNIMPLEMENTED
+        )
+        return EndpointResponse(endpoint, None, _NOT_ZETCD if is_foreign else str(error))
 
 
 def combine_verdicts(responses: list[EndpointResponse]) -> Verdict:
@@ -71,10 +73,8 @@ def combine_verdicts(responses: list[EndpointResponse]) -> Verdict:
     if verdicts:
         best = most_informed(verdicts)
         return msgspec.structs.replace(best, findings=(*best.findings, *notes))
-    if all(each.error == _TOO_OLD for each in responses):
-        step = Step(
-            "For etcd or earlier versions of zetcd, run:", "zetcdctl endpoint status -w table"
-        )
+    if all(each.error == _NOT_ZETCD for each in responses):
+        step = Step("For etcd, run:", "zetcdctl endpoint status -w table")
     else:
         step = Step(
             "Check --endpoints, or run the following command on a member's host:", "zetcd status"

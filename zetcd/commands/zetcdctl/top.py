@@ -81,13 +81,13 @@ def _query(cli: Cli) -> Top:
     if "command_timeout" not in cli.given:
         cli.flags.command_timeout = _TIMEOUT_SECONDS
     found = _fetch_top(cli.client)
-    # Try the other endpoints. During a rolling upgrade, one of them may already support this request.
+    # Try the other endpoints. During a migration, some of them may be etcd.
     for endpoint in cli.endpoints if len(cli.endpoints) > 1 else ():
         if found is None:
             with suppress(ZetcdError), cli.client_of(endpoint) as client:
                 found = _fetch_top(client)
     if found is None:
-        raise NotCapable("this command requires a member running zetcd 0.4.0 or later")
+        raise NotCapable("this command requires a member running zetcd")
     load_advice = None if found.load_advice is None else _with_program_name(found.load_advice, cli)
     return replace(found, advice=_with_program_name(found.advice, cli), load_advice=load_advice)
 

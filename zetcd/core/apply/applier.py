@@ -160,17 +160,6 @@ class Applier:
         return tuple(self._removed[member_id] for member_id in sorted(self._removed))
 
     @property
-    def members_without_auth(self) -> tuple[NodeID, ...]:
-        """The sorted ids of the serving members that have not announced support for users and roles."""
-        return tuple(
-            [
-                each.id
-                for each in self._serving_members()
-                if not self.capabilities_of(each.id).log_version
-            ]
-        )
-
-    @property
     def outdated(self) -> tuple[NodeID, ...]:
         """The sorted ids of the serving members that have not announced support for this member's log version."""
         ids = [each.id for each in self._serving_members()]

@@ -15,7 +15,12 @@ import re
 from typing import Final
 
 from zetcd.common.scalars import Index, Term
-from zetcd.common.version import LOG_VERSION, LOG_VERSION_PREVIOUS, SAME_FORMATS, first_release_with
+from zetcd.common.version import (
+    LOG_VERSION,
+    LOG_VERSION_PREVIOUS,
+    PREVIOUS_FORMATS,
+    SAME_FORMATS,
+)
 from zetcd.core.membership.versions import older_than
 from zetcd.errors import (
     InvalidDowngradeTargetVersion,
@@ -33,7 +38,6 @@ from zetcd.messages.node import MemberTable
 
 #: Matches a version in the format that etcd accepts, with an optional patch number.
 _VERSION: Final = re.compile(r"(\d+\.\d+)(\.\d+)?", re.ASCII)
-_PREVIOUS: Final = first_release_with(LOG_VERSION_PREVIOUS).rpartition(".")[0]
 
 
 def after_request(
@@ -88,27 +92,14 @@ def proposal_for(request: DowngradeRequest, table: MemberTable) -> ClusterVersio
     return None if earlier or not current.log_version else ClusterVersionRequest(LOG_VERSION)
 
 
-def would_convert(request: DowngradeRequest, table: MemberTable) -> bool:
-    """Return whether the downgrade would require converting the members' stores.
-
-    This applies to requests that enable or validate a downgrade.
-
-    Raises:
-        ZetcdError: the version is not a valid downgrade target.
-    """
-    if request.action is DowngradeAction.CANCEL or not _needs_preparation(request.version):
-        return False
-    return not table.cluster_version.is_downgrade
-
-
 def _needs_preparation(version: str) -> bool:
     """Return whether release ``version`` uses older data formats than the current release.
 
     Raises:
         ZetcdError: the version is not a valid downgrade target.
     """
-    targets = (_PREVIOUS, *SAME_FORMATS)
-    allowed = " or ".join(targets)
+    targets = (*PREVIOUS_FORMATS, *SAME_FORMATS)
+    allowed = f"{targets[-1]}, the previous release"
     found = _VERSION.fullmatch(version)
     if found is None:
         raise WrongDowngradeVersionFormat(f"version must be {allowed}, got {version[:32]!r}")
@@ -116,4 +107,4 @@ def _needs_preparation(version: str) -> bool:
         raise InvalidDowngradeTargetVersion(
             f"version must be {allowed}, got {version[:32]}; to roll back to an older release, restore a snapshot"
         )
-    return found[1] == _PREVIOUS
+    return found[1] in PREVIOUS_FORMATS

@@ -1,19 +1,20 @@
 """Determines which version each member is assumed to be running. This module performs no I/O.
 
 A member's version is known from two sources. First, each member publishes its log version on startup, so the version
-remains available while the member is stopped. This value can be stale after a rollback, because release 0.2.0 does not
-publish until it has a leader, and 0.1.0 never publishes a version. Second, frames from peers carry a version, which the
-receiving member records. The lower of the two versions is used.
+remains available while the member is stopped. Second, frames from peers carry a version, which the receiving
+member records. The lower of the two is used, because the published one is stale right after a rollback.
 """
 
 from __future__ import annotations
 
 from collections.abc import Callable, Iterable
 
+from zetcd import __version__
 from zetcd.common.scalars import NodeID
-from zetcd.common.version import first_release_with
+from zetcd.common.version import LOG_VERSION_OF_PEERS_MIN, first_release_with
 from zetcd.messages.cluster import Member
 from zetcd.messages.node import MemberVersion
+from zetcd.messages.request_text import printable
 
 
 def versions_of(
@@ -44,3 +45,14 @@ def versions_of(
 def older_than(log_version: int, versions: Iterable[MemberVersion]) -> tuple[NodeID, ...]:
     """Return the ids of the members whose release is too old to execute entries that require ``log_version``."""
     return tuple(each.id for each in versions if each.log_version < log_version)
+
+
+def too_old(peer: NodeID, members: Iterable[Member]) -> str:
+    """Return the refusal of a peer whose log version is below `zetcd.common.version.LOG_VERSION_OF_PEERS_MIN`."""
+    name = next(
+        (f"{printable(each.name)} " for each in members if each.id == peer and each.name), ""
+    )
+    return (
+        f"member {name}({peer:016x}) runs a release before {first_release_with(LOG_VERSION_OF_PEERS_MIN)}, which "
+        f"cannot share a cluster with {__version__}: stop all members, install {__version__} on each, and start them"
+    )

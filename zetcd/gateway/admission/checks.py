@@ -7,11 +7,9 @@ and also enforces the member's configured limits.
 from __future__ import annotations
 
 from collections.abc import Callable
-from typing import Final, cast, get_args
+from typing import Final, cast
 
-from zetcd.common.version import LOG_VERSION_BUDGETS, LOG_VERSION_FENCES
 from zetcd.core.apply.alarms import check_alarm
-from zetcd.core.membership.versions import older_than
 from zetcd.core.mvcc.validation import (
     INT64_MAX,
     check_delete_range,
@@ -22,11 +20,9 @@ from zetcd.core.mvcc.validation import (
     is_read_only,
     is_serializable,
 )
-from zetcd.errors import InvalidArgument, LeaseTTLTooLarge, NotCapable, RequestTooLarge
-from zetcd.messages.auth import AuthChange
+from zetcd.errors import InvalidArgument, LeaseTTLTooLarge, RequestTooLarge
 from zetcd.messages.base import Message
 from zetcd.messages.cluster import HashKVRequest
-from zetcd.messages.fence import FenceRequest
 from zetcd.messages.kv import (
     CompactionRequest,
     DeleteRangeRequest,
@@ -41,15 +37,12 @@ from zetcd.messages.lease import (
     LeaseRevokeRequest,
     LeaseTimeToLiveRequest,
 )
-from zetcd.messages.limits import BudgetLimitSetRequest, ExtendedLimitSetRequest, LimitSetRequest
-from zetcd.messages.node import MemberTable
 from zetcd.messages.watch import WatchCancelRequest, WatchCreateRequest, WatchCredit
 
 #: Per-put overhead that counts against the quota in addition to the key and value. Same as in etcd.
 PUT_COST_BYTES: Final = 256
 #: Number of bytes that each lease counts against the quota. Same as in etcd.
 LEASE_COST_BYTES: Final = 64
-_AUTH_CHANGES: Final = frozenset(get_args(AuthChange))
 #: Maximum lease TTL in seconds. Same as in etcd.
 LEASE_TTL_MAX: Final = 9_000_000_000
 
@@ -152,39 +145,6 @@ def check_request(request: Message) -> None:
     check = _CHECKS.get(type(request))
     if check is not None:
         check(request)
-
-
-def check_versions(request: Message, table: MemberTable) -> None:
-    """Check that all members are new enough to support a request.
-
-    An older member would halt when it reached the request's log entry.
-
-    Raises:
-        NotCapable: some members do not support the request. The error lists those members.
-    """
-    earlier = table.without_users
-    if type(request) is PutTTLRequest:
-        lacking = "put with a time to live"
-    elif type(request) in _AUTH_CHANGES:
-        lacking = "users and roles"
-    elif type(request) is LimitSetRequest:
-        lacking = "limits"
-    elif type(request) is ExtendedLimitSetRequest:
-        earlier = table.outdated
-        lacking = "write rate limits or per-user key and byte limits"
-    elif type(request) is BudgetLimitSetRequest:
-        earlier = older_than(LOG_VERSION_BUDGETS, table.versions)
-        lacking = "per-user connection limits or per-request cost limits"
-    elif type(request) is FenceRequest:
-        earlier = older_than(LOG_VERSION_FENCES, table.versions)
-        lacking = "fences"
-    else:
-        return
-    if earlier:
-        names = [each.name for each in table.members if each.id in earlier]
-        raise NotCapable(
-            f"upgrade {', '.join(names)} first; the version running there does not support {lacking}"
-        )
 
 
 def txn_cost_bytes(request: TxnRequest) -> int:

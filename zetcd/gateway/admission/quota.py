@@ -8,15 +8,13 @@ either by an administrator (as in etcd) or automatically (see `zetcd.health.quot
 from __future__ import annotations
 
 import sys
-from collections.abc import Callable
 from typing import Final
 
 from zetcd.core.mvcc.backend import BackendSize
-from zetcd.errors import NoSpace, NotCapable
+from zetcd.errors import NoSpace
 from zetcd.gateway.admission.checks import PUT_COST_BYTES
 from zetcd.gateway.options import GatewayOptions
 from zetcd.gateway.pending import Pending
-from zetcd.gateway.reads.plain_size import DowngradeSpaceCheck
 from zetcd.gateway.reads.read_server import ReadServer
 from zetcd.messages.cluster import AlarmAction, AlarmMember, AlarmRequest, AlarmType
 
@@ -71,12 +69,6 @@ class Quota:
             self._refused_bytes = cost_bytes
             self.alarm_at = self._next_alarm_at
         raise NoSpace(refusal)
-
-    def check_downgrade(
-        self, pending: Pending, conclude: Callable[[NotCapable | None], None]
-    ) -> None:
-        """Check whether the store would fit its quota if decompressed. Call ``conclude`` with an error or None."""
-        self._reads.add_space_check(pending, DowngradeSpaceCheck(self._quota_bytes, conclude))
 
     def refusal_of_any_put(self) -> str:
         """Return the reason why even the smallest put would be rejected, or "" if it would fit.

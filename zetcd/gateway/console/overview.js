@@ -186,7 +186,6 @@ function oneArchive(reports) {
 function archiveView(overview) {
   const reports = overview.details.map(({ id, archive }) => ({ name: label(byId(overview, id) ?? { id }), archive }));
   reports.sort((one, other) => one.name.localeCompare(other.name));
-  // Members running 0.3.0 do not report an archive id.
   const idOf = ({ archive, name }) => archive.id || archive.window_start || name;
   const archiving = reports.filter((each) => each.archive);
   const archives = [...new Set(archiving.map(idOf))].map((id) => archiving.filter((each) => idOf(each) === id));

@@ -28,7 +28,7 @@ from zetcd.gateway.auth.addresses import hides_from_call
 from zetcd.gateway.options import GatewayOptions
 from zetcd.gateway.pending import Pending, Replies
 from zetcd.gateway.reads.read_server import ReadServer
-from zetcd.gateway.transport.grpc.head import Head, is_own_client, parse_timeout
+from zetcd.gateway.transport.grpc.head import Head, parse_timeout
 from zetcd.health import assess
 from zetcd.health.verdict import Verdict
 from zetcd.health.verdict.redaction import without_addresses
@@ -83,10 +83,7 @@ def _part_timeout_seconds(pending: Pending) -> float:
     head = pending.credentials
     if not isinstance(head, Head):
         return 0.0
-    if text := head.get("zetcd-part-timeout"):
-        return parse_timeout(text.encode()) or 0.0
-    # Before 0.8.0, zetcd's client enforced its timeout without sending it.
-    return _USUAL_TIMEOUT_SECONDS if is_own_client(head) else 0.0
+    return parse_timeout((head.get("zetcd-part-timeout") or "").encode()) or 0.0
 
 
 class Maintenance:

@@ -48,7 +48,6 @@ from zetcd.gateway.pending import (
     Replies,
 )
 from zetcd.gateway.reads import children, ranges, records, search, sizes
-from zetcd.gateway.reads.plain_size import DowngradeSpaceCheck
 from zetcd.gateway.reads.read_queue import ReadQueue, RunningRead
 from zetcd.gateway.reads.standby import RoleReads, list_granted_ttls, list_users
 from zetcd.gateway.reads.turn import ReadIteration, RevisionBounds, Slices
@@ -131,7 +130,6 @@ class ReadServer:
         self._queue = ReadQueue(limits.read_memory_bytes_max)
         self._waits: list[_Wait] = []
         self._probes: list[Pending] = []
-        self._space_checks: deque[tuple[Pending, DowngradeSpaceCheck]] = deque()
         #: The last `ServingState.needed_index` for which a notification was requested from the apply actor.
         self._requested_index: Index = 0
         #: These counters are reported in the gateway's status.
@@ -165,13 +163,6 @@ class ReadServer:
         The read runs regardless of the store's state.
         """
         self._probes = [*(each for each in self._probes if each.is_open), pending]
-
-    def add_space_check(self, pending: Pending, check: DowngradeSpaceCheck) -> None:
-        """Schedule a space check for a downgrade.
-
-        The check runs one step per event loop iteration until it finishes or its request is closed.
-        """
-        self._space_checks.append((pending, check))
 
     def wait_for(self, index: Index, pendings: list[Pending]) -> None:
         """Queue reads to be served once ``index`` has been applied."""
@@ -223,8 +214,6 @@ class ReadServer:
 
     def serve(self, now: float, term: Term) -> None:
         """Serve queued reads until the work budget for this event loop iteration is used up."""
-        if self._space_checks and self._backend is not None:
-            self._check_space(self._backend, now)
         has_new_wait = any(not wait.is_requested and not wait.needs_message for wait in self._waits)
         if self._backend is None or not (self._ready or has_new_wait or self.wake_at() <= now):
             return
@@ -256,15 +245,6 @@ class ReadServer:
                 ):
                     cost += self._start(pending, now)
             self._step_reads(now, ITERATION_COST_MAX - cost)
-
-    def _check_space(self, backend: Backend, now: float) -> None:
-        pending, check = self._space_checks.popleft()
-        try:
-            if pending.is_open and not check.step(backend):
-                self._extend(pending, now)
-                self._space_checks.append((pending, check))
-        except Exception as error:
-            self._fail(pending, error, has_sent=True)
 
     def _is_forbidden(self) -> bool:
         return (
@@ -551,7 +531,7 @@ class ReadServer:
         """
         if self._backend is None:
             return float("inf")
-        if self._probes or self._space_checks:
+        if self._probes:
             return 0.0
         if self._is_forbidden():
             return float("inf")

@@ -149,7 +149,7 @@ class RequestQueues:
 
     def record_members(self, table: MemberTable) -> None:
         self.members = table
-        self.proposals.record_members(table, self.auth_interceptor.limits.budgets.for_write)
+        self.proposals.record_members(self.auth_interceptor.limits.budgets.for_write)
 
     def take_messages(self) -> tuple[list[ToRaft], list[ToApply]]:
         taken = self.to_raft, self.to_apply

@@ -11,9 +11,9 @@ from msgspec.structs import replace
 
 from zetcd.api.calls import CALLS, Route
 from zetcd.common.scalars import LeaseID, NodeID
-from zetcd.common.version import LOG_VERSION_STANDBY
+from zetcd.common.version import LOG_VERSION_FENCES, LOG_VERSION_STANDBY
 from zetcd.core.auth import has_budget, is_extended
-from zetcd.core.membership.cluster_version import proposal_for, would_convert
+from zetcd.core.membership.cluster_version import proposal_for
 from zetcd.errors import CannotEncrypt, NotCapable, Unhealthy
 from zetcd.gateway.admission import checks
 from zetcd.gateway.admission.gate import Step
@@ -181,33 +181,15 @@ class RequestRouter:
         self._propose(pending)
 
     def _limit_set(self, pending: Pending) -> None:
-        requested = cast(LimitSetRequest, pending.request)
-        limit, members = requested.limit, self._queues.members
-        # Log version 2 also measures the initial usage for a new limit more accurately. See
-        # `UsageCounter.skips_compacted`.
-        is_upgraded = bool(members.members) and not members.outdated
-        request: Message = requested
+        limit = cast(LimitSetRequest, pending.request).limit
         if has_budget(limit):
-            request = BudgetLimitSetRequest(limit)
-        elif is_extended(limit) or (is_upgraded and (limit.keys or limit.stored_bytes)):
-            request = ExtendedLimitSetRequest(limit)
-        checks.check_versions(request, members)
-        pending.request = request
+            pending.request = BudgetLimitSetRequest(limit)
+        elif is_extended(limit) or limit.keys or limit.stored_bytes:
+            # This entry also measures the initial usage more accurately. See `UsageCounter.skips_compacted`.
+            pending.request = ExtendedLimitSetRequest(limit)
         self._propose(pending)
 
     def _downgrade(self, pending: Pending) -> None:
-        if would_convert(cast(DowngradeRequest, pending.request), self._queues.members):
-            self._queues.quota.check_downgrade(pending, partial(self._on_space_checked, pending))
-        else:
-            self._change_version(pending)
-
-    def _on_space_checked(self, pending: Pending, refusal: NotCapable | None) -> None:
-        if refusal is None:
-            self._queues.gate.run(self._change_version, pending)
-        elif not self._queues.gate.try_defer(pending, refusal, self._downgrade):
-            self._replies.fail(pending, refusal)
-
-    def _change_version(self, pending: Pending) -> None:
         request, members = cast(DowngradeRequest, pending.request), self._queues.members
         proposal = proposal_for(request, members)
         if proposal is not None:
@@ -224,7 +206,7 @@ class RequestRouter:
     def _switch(self, pending: Pending) -> None:
         if self._queues.members.cluster_version.log_version < LOG_VERSION_STANDBY:
             raise NotCapable(
-                "older versions do not support cutover; upgrade all members or cancel the downgrade first"
+                "a cutover needs the current data formats; start all members, or cancel the downgrade first"
             )
         self._propose(pending)
 
@@ -239,15 +221,15 @@ class RequestRouter:
             raise Unhealthy(
                 "this member cannot propose a write-fencing request; try another member"
             )
-        checks.check_versions(pending.request, members)
+        if members.log_version < LOG_VERSION_FENCES:
+            # The fences are cleared when the last member announces its upgrade.
+            raise NotCapable("fences need every member to have started with this release")
         if members.write_refusal:
             raise CannotEncrypt(members.write_refusal)
         self._queues.proposals.enable_fencing()
         self._queues.proposals.add(pending)
 
     def _propose(self, pending: Pending) -> None:
-        if self._queues.members.outdated:
-            checks.check_versions(pending.request, self._queues.members)
         if self._queues.members.write_refusal:
             raise CannotEncrypt(self._queues.members.write_refusal)
         if not self._limits.is_active or self._limits.charge_write(pending):
@@ -296,7 +278,6 @@ class RequestRouter:
 
     def _change_users(self, pending: Pending) -> None:
         """Propose a user or role change, after filling in the fields that only the gateway is allowed to set."""
-        checks.check_versions(pending.request, self._queues.members)
         request = pending.request
         if type(request) is AuthEnableRequest:
             pending.request = AuthEnableRequest(secrets.token_bytes(_TOKEN_KEY_BYTES))

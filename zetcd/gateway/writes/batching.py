@@ -28,7 +28,6 @@ import msgspec
 
 from zetcd.common.keys.encryption import LOG
 from zetcd.common.scalars import Term
-from zetcd.common.version import LOG_VERSION_BUDGETS
 from zetcd.core.apply.batch_execution import error_body
 from zetcd.errors import (
     LeaderChanged,
@@ -53,7 +52,6 @@ from zetcd.messages.node import (
     ApplyReached,
     ApplyResults,
     LeaderInfo,
-    MemberTable,
     Proposal,
     ProposalBatch,
     Propose,
@@ -534,10 +532,10 @@ class ProposalQueue:
         self.set_has_leader(is_known=bool(info.leader))
         self.leader_accepts_bound = info.accepts_bound
 
-    def record_members(self, table: MemberTable, budget_of: Callable[[str], Budget]) -> None:
-        """Record the member table, which the apply actor sends once it has a store and knows this gateway."""
+    def record_members(self, budget_of: Callable[[str], Budget]) -> None:
+        """Record that the member table has arrived, so the apply actor has a store and knows this gateway."""
         self.expects_all_results = True
-        self.budget_of = budget_of if table.log_version >= LOG_VERSION_BUDGETS else None
+        self.budget_of = budget_of
 
     def record_restart(self, actor: ActorRole) -> None:
         """Fail the requests in flight, because the raft or apply actor has lost them or their results."""

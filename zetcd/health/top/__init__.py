@@ -43,7 +43,7 @@ class MissingMember(msgspec.Struct, frozen=True):
     """A member whose traffic is partly or entirely missing from the results."""
 
     member: str
-    #: The machine-readable reason: ``no-answer``, ``older-release`` or ``gateway-silent``.
+    #: The machine-readable reason: ``no-answer`` or ``gateway-silent``.
     code: str
     text: str
 
@@ -109,10 +109,7 @@ def top_of(
 
 def _missing(member: MemberTraffic) -> Iterator[MissingMember]:
     name = printable(member.name)
-    if member.is_older:
-        text = f"{name} is running a release older than 0.4.0, so its clients are not included."
-        yield MissingMember(member.name, "older-release", text)
-    elif not member.gateways:
+    if not member.gateways:
         text = f"{name} did not respond, so its clients are not included."
         yield MissingMember(member.name, "no-answer", text)
     else:

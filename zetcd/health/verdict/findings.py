@@ -418,10 +418,7 @@ def _certificates(roster: Roster, now: float) -> Iterator[Finding]:
 def _versions(roster: Roster) -> Iterator[Finding]:
     silent = [each for each in roster.members if each.answers and each.id not in roster.reports]
     if silent:
-        text = (
-            f"No health report has been received from {join_names(silent)}. Versions before 0.3.0 do not send health "
-            "reports."
-        )
+        text = f"No health report has been received from {join_names(silent)}."
         if roster.leader in silent:
             text += " Lagging members cannot be detected without the leader's report."
         yield Finding(codes.NO_REPORT, Severity.NOTE, text, (), _ids(silent))

@@ -17,8 +17,6 @@ from zetcd.messages.request_text import printable
 REPAIRING: Final = codes.MEMBER_REPAIRING
 _RUNBOOK: Final = '"Damaged data" in `zetcd manual troubleshooting`'
 _SHARED_DAMAGE: Final = '"Damage in every member" in `zetcd manual earlier-releases`'
-#: Leaders running these versions do not send a snapshot to a member whose log is intact.
-_WITHOUT_REFILL: Final = ("0.1.0", "0.2.0", "0.3.0")
 
 
 def is_repairing(member: MemberHealth, roster: Roster) -> bool:
@@ -79,15 +77,6 @@ def _repairing_finding(member: MemberHealth, report: MemberReport, roster: Roste
         )
         text += " The repair requires data from another member, but there is no leader that can provide it."
         return Finding(REPAIRING, Severity.CRITICAL, text, steps, (member.id,))
-    if repair.wants_snapshot and roster.leader and roster.leader.version in _WITHOUT_REFILL:
-        text += (
-            f" The repair requires a snapshot, but the leader is running version {roster.leader.version} and "
-            "will not send one."
-        )
-        step = Step(
-            'Leave the member running. See "Damage during an upgrade" in `zetcd manual earlier-releases`.'
-        )
-        return Finding(REPAIRING, Severity.WARNING, text, (step,), (member.id,))
     if repair.wants_snapshot and repair.is_log_suspect:
         if way_out := _way_out(member, roster):
             text += (

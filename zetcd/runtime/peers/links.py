@@ -102,7 +102,7 @@ class PeerFrame:
         self.sender = sender
         self.kind = kind
         self.body = body
-        #: The sender's log format version. Releases 0.1.0 and 0.2.0 both send 0.
+        #: The sender's log format version.
         self.log_version = log_version
 
 
@@ -114,11 +114,11 @@ def unpack_frame(parts: list[bytes]) -> PeerFrame | None:
     frame = parts[0]
     if len(parts) != 1 or len(frame) < _HEADER_BYTES:
         return None
-    magic, major, kind, _, _, sender, _ = _HEADER.unpack_from(frame)
+    magic, major, kind, log_version, _, sender, _ = _HEADER.unpack_from(frame)
     body = _body_of(frame, kind)
     if body is None or magic != _MAGIC or major != PEER_MAJOR:
         return None
-    return PeerFrame(sender, kind, body)
+    return PeerFrame(sender, kind, body, log_version)
 
 
 class PeerSender(Protocol):

@@ -17,7 +17,9 @@ import zmq
 
 from zetcd.common.name_lookup import NameLookups
 from zetcd.common.scalars import NodeID
+from zetcd.common.version import LOG_VERSION_OF_PEERS_MIN
 from zetcd.core.membership import AddressBook, JoinConfig, JoinIdentity, identify, names_in
+from zetcd.core.membership.versions import too_old
 from zetcd.errors import CannotJoin
 from zetcd.messages.base import Message
 from zetcd.messages.codec import DECODE_ERRORS, UnionDecoder, encode
@@ -74,7 +76,7 @@ def query_identity(
         routes: How to connect to other members.
 
     Raises:
-        CannotJoin: no member responded, or the responses do not match the configuration.
+        CannotJoin: no member responded, those that did are too old, or the responses do not match the configuration.
         PortInUse: another process is already listening on one of the URLs.
     """
     with _listening(joining, listen_urls, routes) as queries:
@@ -139,6 +141,8 @@ class _MemberQueries:
         self._addresses = AddressBook()
         self._addresses.track_members(joining.query_urls)
         self._responses: dict[NodeID, MembersResponse] = {}
+        #: The responders whose release is too old. They still prove that the cluster exists.
+        self._too_old: set[NodeID] = set()
         #: The members of an existing cluster that already have this node in their member list.
         self._introduced: set[NodeID] = set()
         #: The peer URLs of other nodes that are also querying for the member list.
@@ -265,6 +269,11 @@ class _MemberQueries:
             with suppress(*DECODE_ERRORS):
                 if frame is not None and frame.kind == KIND_JOIN:
                     self._handle_message(_DECODER.decode(frame.body))
+                    if (
+                        frame.log_version < LOG_VERSION_OF_PEERS_MIN
+                        and frame.sender in self._responses
+                    ):
+                        self._too_old.add(frame.sender)
                 elif frame is not None and frame.kind == KIND_CONTROL:
                     self._handle_message(_CONTROL_DECODER.decode(frame.body))
 
@@ -296,7 +305,7 @@ class _MemberQueries:
         before accepting the first response or reporting a mismatch.
 
         Raises:
-            CannotJoin: the responses still conflict with the configuration after a grace period.
+            CannotJoin: all responders are too old, or the responses still conflict with the configuration.
         """
         cluster = self._joining.initial_cluster
         others_count = (
@@ -307,6 +316,9 @@ class _MemberQueries:
         is_complete = len(self._responses) >= others_count
         if not self._responses or not (is_complete or elapsed >= self._routes.times.unit):
             return None
+        if self._responses.keys() <= self._too_old:
+            sender, response = next(iter(self._responses.items()))
+            raise CannotJoin(too_old(sender, response.members))
         try:
             return identify(tuple(self._responses.values()), self._joining, self._names.known)
         except CannotJoin:

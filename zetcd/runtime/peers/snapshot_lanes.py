@@ -137,24 +137,18 @@ class SnapshotLanes:
 class LaneListener:
     """The sending side of snapshot transfers. It accepts requests on both the peer port and a dedicated port.
 
-    The dedicated snapshot port exists for older members, which use only the first snapshot URL. If the port is
-    configured explicitly, all members use it.
+    Members fetch from the dedicated port if there is one, and otherwise from the peer port.
     """
 
-    def __init__(
-        self, lanes: SnapshotLanes, others: SnapshotListener, *, has_chosen_port: bool = False
-    ) -> None:
+    def __init__(self, lanes: SnapshotLanes, others: SnapshotListener) -> None:
         """Serve requests from both ``lanes`` and ``others``."""
         self._lanes = lanes
         self._others = others
-        self._has_chosen_port = has_chosen_port
 
     @property
     def urls(self) -> tuple[str, ...]:
         """The URLs from which other members fetch snapshots."""
-        if self._has_chosen_port:
-            return self._others.urls
-        return (*self._others.urls, f"{_MEMBER_SCHEME}{self._lanes.node_id:x}")
+        return self._others.urls or (f"{_MEMBER_SCHEME}{self._lanes.node_id:x}",)
 
     def receive(self, limit: int) -> list[IncomingRequest]:
         requested = self._lanes.requests

@@ -102,12 +102,6 @@ class ZmqSnapshotListener:
         self._socket.set_hwm(_FRAMES_MAX)
         self._socket.setsockopt(zmq.LINGER, 0)
         self._urls: list[str] = []
-        self.listen(listen_urls)
-
-    def listen(self, listen_urls: Sequence[str]) -> None:
-        """Rebind the socket to the given URLs. Raise the same errors as the constructor."""
-        while self._urls:
-            self._socket.unbind(self._urls.pop())
         for url in listen_urls:
             bind_endpoint(self._socket, url, f"listen-snapshot-urls {url}")
             self._urls.append(self._socket.getsockopt_string(zmq.LAST_ENDPOINT))

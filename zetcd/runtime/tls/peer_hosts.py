@@ -18,8 +18,7 @@ from zetcd.config.urls import PEER_SCHEMES, is_secure, parse_url
 from zetcd.runtime.peers.piped_connection import PipedEnd
 from zetcd.runtime.peers.routes import Channel
 
-#: The ALPN protocol for Raft connections that begin with an exchange of host names. It is not supported before version
-#: 0.3.0.
+#: The ALPN protocol for Raft connections that begin with an exchange of host names.
 PROTOCOL: Final = f"{Channel.RAFT.protocol}-hosts"
 _OWN_HOSTS_MAX: Final = 4
 _LINE_BYTES_MAX: Final = _OWN_HOSTS_MAX * 256

@@ -21,6 +21,12 @@ ENABLE = DowngradeRequest(DowngradeAction.ENABLE, "0.3")
 CANCEL = DowngradeRequest(DowngradeAction.CANCEL)
 
 
+@pytest.fixture
+def new_formats(monkeypatch):
+    """Behave like a release whose predecessor has other formats, as 0.4.0 did."""
+    monkeypatch.setattr("zetcd.core.membership.cluster_version.PREVIOUS_FORMATS", ("0.3",))
+
+
 def table(cluster: ClusterVersion, *versions: int) -> MemberTable:
     """Return a table of three members. A member without a version has never been started."""
     return MemberTable(
@@ -64,13 +70,10 @@ def test_a_late_upgrade_does_not_cancel_a_downgrade_but_must_be_dropped() -> Non
         (CANCEL, table(LOWERED, 4, 4, 4), ClusterVersionRequest(4)),
         (CANCEL, table(NONE, 4, 4, 3), None),
         (DowngradeRequest(DowngradeAction.VALIDATE, "0.3.1"), table(RAISED, 4, 4, 4), None),
-        (DowngradeRequest(DowngradeAction.ENABLE, "0.4"), table(RAISED, 4, 4, 4), None),
-        (DowngradeRequest(DowngradeAction.ENABLE, "0.5"), table(RAISED, 4, 4, 4), None),
-        (DowngradeRequest(DowngradeAction.ENABLE, "0.6"), table(RAISED, 4, 4, 4), None),
-        (DowngradeRequest(DowngradeAction.ENABLE, "0.7"), table(RAISED, 4, 4, 4), None),
-        (DowngradeRequest(DowngradeAction.ENABLE, "0.8"), table(RAISED, 4, 4, 4), None),
+        (DowngradeRequest(DowngradeAction.ENABLE, "0.12"), table(RAISED, 4, 4, 4), None),
     ],
 )
+@pytest.mark.usefixtures("new_formats")
 def test_what_a_request_proposes(request_, given, proposal) -> None:
     assert proposal_for(request_, given) == proposal
 
@@ -85,11 +88,11 @@ def test_cancel_names_the_member_that_has_gone_back() -> None:
     [
         ("", WrongDowngradeVersionFormat),
         ("v0.3", WrongDowngradeVersionFormat),
-        ("0.2.0", InvalidDowngradeTargetVersion),
+        ("0.3", InvalidDowngradeTargetVersion),
         ("0.30", InvalidDowngradeTargetVersion),
         ("3.5", InvalidDowngradeTargetVersion),
     ],
 )
 def test_other_versions_are_no_target(version, error) -> None:
-    with pytest.raises(error, match=r"must be 0\.3 or 0\.4"):
+    with pytest.raises(error, match=r"the previous release"):
         proposal_for(DowngradeRequest(DowngradeAction.ENABLE, version), table(RAISED, 4, 4, 4))

@@ -4,11 +4,9 @@ from __future__ import annotations
 
 import pytest
 
-from zetcd.compat.old_peers import corrections, infer_version
-from zetcd.core.membership.versions import older_than, versions_of
-from zetcd.messages.cluster import Member, PublishRequest
+from zetcd.core.membership.versions import older_than, too_old, versions_of
+from zetcd.messages.cluster import Member
 from zetcd.messages.node import MemberVersion
-from zetcd.messages.raft import PreVote
 
 STARTED = Member(1, "a", client_urls=("http://a:2379",))
 ADDED = Member(2)
@@ -41,11 +39,6 @@ def test_each_feature_waits_for_its_own_version() -> None:
     assert [older_than(each, versions) for each in (1, 2, 3)] == [(1,), (1,), (1, 3)]
 
 
-@pytest.mark.parametrize(("known", "found"), [(None, None), (0, 0), (2, 2), (3, 2)])
-def test_a_message_that_both_releases_send_alike_only_lowers(known, found) -> None:
-    assert infer_version(PreVote(1, 2, 3, 4, 5), 0x96, known) == found
-
-
-def test_the_log_is_corrected_only_while_it_is_stale() -> None:
-    assert corrections([STARTED, ADDED], lambda _: 3, [1]) == [PublishRequest(STARTED)]
-    assert corrections([STARTED, ADDED], lambda _: 0, [1]) == []
+def test_a_refusal_names_the_peer_even_before_it_has_a_name() -> None:
+    assert "member a (0000000000000001) " in too_old(1, [STARTED, ADDED])
+    assert "member (0000000000000002) " in too_old(2, [STARTED, ADDED])

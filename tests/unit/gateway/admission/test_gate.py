@@ -62,7 +62,6 @@ from zetcd.messages.kv import (
     TxnRequest,
 )
 from zetcd.messages.lease import LeaseLeasesRequest
-from zetcd.messages.limits import Limit, LimitSetRequest
 from zetcd.messages.node import (
     ActorRole,
     AuthChanged,
@@ -342,15 +341,11 @@ def test_without_a_quorum_no_refusal_of_a_fence_is_final():
     secret = stage.hello(ALICE, ASKING).fence_secret
     error = stage.error(stage.request_and_turn(FenceRequest(secret, 1)))
     assert error.retry == RetryClass.SAFE
-    assert "first; the version running there does not support" in error.detail
+    assert "fences need every member" in error.detail
 
 
-def test_a_repeated_step_checks_the_versions_again(stage):
-    stage.step_node(members_of(2, 2, 2))
-    assert stage.do(LimitSetRequest(Limit("al", request_keys=5))).number == NotCapable.number
-
-
-def test_an_old_member_table_does_not_say_that_no_downgrade_is_needed(stage):
+def test_an_old_member_table_does_not_say_that_no_downgrade_is_needed(stage, monkeypatch):
+    monkeypatch.setattr("zetcd.core.membership.cluster_version.PREVIOUS_FORMATS", ("0.3",))
     stage.step_node(members_of(4, 4, 3))
     asked = stage.request_and_turn(DowngradeRequest(DowngradeAction.ENABLE, "0.3"))
     stage.step_node(members_of(4, 4, 4))

@@ -11,11 +11,10 @@ from tests.unit.gateway.etcd.stage import EtcdStage
 from tests.unit.gateway.stage import ALICE, BOB, MEMBERS, Stage, client_id, options_of
 from tests.unit.gateway.transport.http.browser import request_of
 from tests.wording import mentions
-from zetcd.common.version import LOG_VERSION_BUDGETS
 from zetcd.core.apply.tables import IDENTITY_KEY, Identity
 from zetcd.core.auth.tokens import make_token
 from zetcd.core.mvcc.backend import Table
-from zetcd.errors import InvalidArgument, LimitReached, NotCapable, PermissionDenied, RateLimited
+from zetcd.errors import InvalidArgument, LimitReached, PermissionDenied, RateLimited
 from zetcd.gateway.auth.limit_accounts import RENEWAL_SECONDS
 from zetcd.gateway.auth.simple_tokens import SimpleTokens
 from zetcd.gateway.etcd.proto import rpc_pb2 as pb
@@ -35,22 +34,15 @@ from zetcd.messages.kv import (
 )
 from zetcd.messages.lease import LeaseGrantRequest, LeaseKeepAliveRequest, LeaseLeasesRequest
 from zetcd.messages.limits import Budget, BudgetLimitSetRequest, Limit, LimitSetRequest
-from zetcd.messages.node import AuthChanged, MemberTable, MemberVersion, ProposalBatch
+from zetcd.messages.node import AuthChanged, MemberTable, ProposalBatch
 
 PUTS = [PutRequest(b"a%02d" % number, bytes(100)) for number in range(20)]
 EVERY = Compare(CompareResult.GREATER, CompareTarget.MOD, b"a", 0, b"b")
 
 
-def run_version(stage, log_version):
-    versions = tuple(
-        MemberVersion(id=each.id, log_version=log_version, release="") for each in MEMBERS
-    )
-    stage.step_node(MemberTable(MEMBERS, log_version=log_version, versions=versions))
-
-
 def limited(**numbers):
     stage = GuardedStage(*SCENE, GRANT, ENABLE, LeaseGrantRequest(60, 7), *PUTS)
-    run_version(stage, LOG_VERSION_BUDGETS)
+    stage.step_node(MemberTable(MEMBERS))
     stage.change(BudgetLimitSetRequest(Limit("al", **numbers)))
     stage.step_node(AuthChanged(2))
     return stage
@@ -100,18 +92,11 @@ def test_a_lowered_setting_limits_ranges_too():
 
 
 @pytest.mark.parametrize(
-    ("log_version", "request_", "budgets"),
-    [
-        (LOG_VERSION_BUDGETS, DeleteRangeRequest(b"a"), (Budget(5, 1 << 30),)),
-        (LOG_VERSION_BUDGETS, PutRequest(b"a"), ()),
-        (LOG_VERSION_BUDGETS - 1, DeleteRangeRequest(b"a"), ()),
-    ],
+    ("request_", "budgets"),
+    [(DeleteRangeRequest(b"a"), (Budget(5, 1 << 30),)), (PutRequest(b"a"), ())],
 )
-def test_an_entry_has_budgets_if_it_needs_them_and_all_members_obey_them(
-    log_version, request_, budgets
-):
+def test_an_entry_has_budgets_if_it_needs_them(request_, budgets):
     stage = limited(request_keys=5)
-    run_version(stage, log_version)
     stage.request_and_turn(request_)
     (proposal,) = stage.proposals()
     assert decoder_of(ProposalBatch).decode(proposal.data).budgets == budgets
@@ -123,12 +108,9 @@ def schema_version(stage):
     return decoder_of(Identity).decode(stored).schema_version
 
 
-def test_such_a_limit_needs_upgraded_members_and_keeps_earlier_releases_from_the_store():
+def test_such_a_limit_keeps_earlier_releases_from_the_store():
     stage = GuardedStage(*SCENE)
     request = LimitSetRequest(Limit("al", connections=1))
-    run_version(stage, LOG_VERSION_BUDGETS - 1)
-    assert stage.do(request).number == NotCapable.number
-    run_version(stage, LOG_VERSION_BUDGETS)
     assert (
         stage.do(LimitSetRequest(Limit(prefix=b"a", connections=1))).number
         == InvalidArgument.number

@@ -34,7 +34,7 @@ from zetcd.messages.auth import (
 )
 from zetcd.messages.base import Message
 from zetcd.messages.client import ErrorBody, FrameType, pack_frame
-from zetcd.messages.cluster import Member, StatusRequest
+from zetcd.messages.cluster import StatusRequest
 from zetcd.messages.codec import encode
 from zetcd.messages.kv import (
     Compare,
@@ -61,7 +61,7 @@ from zetcd.messages.limits import (
     LimitSetRequest,
     LimitUse,
 )
-from zetcd.messages.node import MemberTable, Proposal
+from zetcd.messages.node import Proposal
 from zetcd.messages.watch import WatchCreateRequest
 
 SLOW = Limit(prefix=b"/a/", requests=2)
@@ -179,29 +179,12 @@ def test_a_user_has_a_write_rate() -> None:
     assert mentions(stage.error(second).detail, "9 bytes written", "user al")
 
 
-@pytest.mark.parametrize(
-    "extended", [Limit(prefix=b"a", write_rate=1), Limit("al", keys=1), Limit("al", stored_bytes=1)]
-)
-def test_only_extended_limits_wait_for_an_outdated_member(stage: Stage, extended: Limit) -> None:
-    stage.step_node(MemberTable((Member(1, "a"), Member(2, "b")), outdated=(2,)))
-    error = refusal(stage, LimitSetRequest(extended))
-    assert error is not None
-    assert mentions(error.detail, "upgrade b first;", "write rate")
-    limit(stage, SLOW)
-
-
-@pytest.mark.parametrize(
-    ("outdated", "kind"), [((2,), LimitSetRequest), ((), ExtendedLimitSetRequest)]
-)
-def test_a_limit_on_keys_has_the_log_version_of_all_members(
-    stage: Stage, outdated: tuple[int, ...], kind: type[LimitSetRequest]
-) -> None:
-    stage.step_node(MemberTable((Member(1, "a"), Member(2, "b")), outdated=outdated))
+def test_a_limit_on_keys_is_proposed_as_an_extended_limit(stage: Stage) -> None:
     keys = Limit(prefix=b"a", keys=1)
     stage.request(LimitSetRequest(keys))
     stage.turn()
     [proposal] = stage.proposals()
-    assert encode(kind(keys)) in proposal.data
+    assert encode(ExtendedLimitSetRequest(keys)) in proposal.data
 
 
 def test_a_limit_that_stops_everything_can_be_removed(stage: Stage) -> None:

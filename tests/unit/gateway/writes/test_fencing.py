@@ -114,7 +114,6 @@ def test_a_mixed_cluster_says_that_it_has_no_fence_until_it_is_upgraded(stage):
     assert FENCE not in welcome.features
     error = stage.do(FenceRequest(welcome.fence_secret, 1))
     assert error.number == NotCapable.number
-    assert "node1" in error.detail
     stage.step_node(members_of(3, 3, 3))
     assert isinstance(stage.do(FenceRequest(welcome.fence_secret, 1)), FenceResponse)
     assert FENCE in stage.hello(BOB).features

@@ -34,7 +34,7 @@ def first_due(disarm, known, start, seconds=700):
         "a leader alarm=NOSPACE\nb\nc store=80",
         "a leader alarm=NOSPACE\nb\nc learner store=99",
         "a leader alarm=NOSPACE\nb\nc down",
-        "a leader alarm=NOSPACE\nb\nc old",
+        "a leader alarm=NOSPACE\nb\nc unreported",
         "a leader alarm=NOSPACE\nb\nc store=0",
         "a leader alarm=NOSPACE\nb\nc fails=quota-reached",
         "a alarm=NOSPACE\nb\nc",

@@ -144,7 +144,6 @@ def test_the_text_names_what_is_missing_marks_estimates_and_keeps_names_text():
     members = [
         MemberTraffic("one", (GatewayTraffic(60, (flow,)),), ("gateway-0",)),
         MemberTraffic("two"),
-        MemberTraffic("three", is_older=True),
     ]
     lines = top_text(top_of(members, ())).splitlines()
     assert all(each.isprintable() for each in lines)
@@ -152,6 +151,5 @@ def test_the_text_names_what_is_missing_marks_estimates_and_keeps_names_text():
     assert [each.partition(",")[0] for each in lines if "not included" in each] == [
         "gateway-0 on one did not respond",
         "two did not respond",
-        "three is running a release older than 0.4.0",
     ]
     assert lines[-1].startswith("    zetcdctl limit set ")

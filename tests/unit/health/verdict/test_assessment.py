@@ -161,15 +161,6 @@ def test_the_runbook_for_shared_damage_is_named_only_if_no_member_can_help(third
     assert is_named is (third in (without_store, with_new_log))
 
 
-def test_no_snapshot_is_promised_from_an_earlier_leader():
-    def earlier(report):
-        return msgspec.structs.replace(report, version="0.3.0")
-
-    finding = verdict_with(earlier, without_store, earlier).findings[0]
-    assert "will not send" in finding.text
-    assert '"Damage during an upgrade"' in finding.steps[0].text
-
-
 def test_a_failed_proof_is_a_warning_although_the_archiver_keeps_up():
     def unproved(report):
         archive, replace = ArchiveCondition(has_failed_proof=True), msgspec.structs.replace

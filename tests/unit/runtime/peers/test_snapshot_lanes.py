@@ -40,9 +40,10 @@ class End:
         )
         self.lanes = SnapshotLanes(context, cluster_id=0xC, node_id=node_id)
         self.port = ZmqSnapshotListener(context, ("tcp://127.0.0.1:0",))
-        self.listener = LaneListener(self.lanes, self.port)
-        self.old_fetcher = ZmqSnapshotFetcher(context, 1 << 20)
-        self.fetcher = LaneFetcher(self.lanes, self.old_fetcher)
+        self.no_port = ZmqSnapshotListener(context, ())
+        self.listener = LaneListener(self.lanes, self.no_port)
+        self.port_fetcher = ZmqSnapshotFetcher(context, 1 << 20)
+        self.fetcher = LaneFetcher(self.lanes, self.port_fetcher)
 
     def carry(self) -> None:
         """Forward a frame from the peer port to the snapshot lanes, as the raft actor does."""
@@ -57,7 +58,8 @@ class End:
         self.links.close()
         self.lanes.close()
         self.listener.close()
-        self.old_fetcher.destroy()
+        self.port.close()
+        self.port_fetcher.destroy()
 
 
 @pytest.fixture
@@ -112,21 +114,22 @@ def test_a_new_try_is_not_answered_on_a_blocked_connection(ends: tuple[End, End]
     assert sender.lanes.send(1, 2, CHUNK)
 
 
-def test_members_of_earlier_versions_find_a_port_of_its_own_first(ends: tuple[End, End]) -> None:
+def test_a_snapshot_is_fetched_at_a_chosen_port(ends: tuple[End, End]) -> None:
     receiver, sender = ends
-    receiver.fetcher.connect(sender.listener.urls[0])
+    listener = LaneListener(sender.lanes, sender.port)
+    receiver.fetcher.connect(listener.urls[0])
     assert receiver.fetcher.send(REQUEST)
     assert sender.port.inbox.poll(int(PATIENCE_SECONDS * 1000))
-    ((who, request),) = sender.listener.receive(10)
+    ((who, request),) = listener.receive(10)
     assert request == REQUEST
-    assert sender.listener.send(who, CHUNK)
-    assert receiver.old_fetcher.inbox.poll(int(PATIENCE_SECONDS * 1000))
+    assert listener.send(who, CHUNK)
+    assert receiver.port_fetcher.inbox.poll(int(PATIENCE_SECONDS * 1000))
     assert receiver.fetcher.receive(10) == [CHUNK]
 
 
 def test_a_port_that_somebody_has_chosen_is_the_only_one_offered(ends: tuple[End, End]) -> None:
     _, sender = ends
-    listener = LaneListener(sender.lanes, sender.port, has_chosen_port=True)
+    listener = LaneListener(sender.lanes, sender.port)
     assert listener.urls == sender.port.urls
 
 
