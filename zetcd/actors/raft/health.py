@@ -318,7 +318,8 @@ def with_serving_state(info: LeaderInfo, core: RawNode) -> LeaderInfo:
     """
     new_log, serves_from = core.recovery_status(), info.serves_from
     if serves_from is None and (new_log is None or new_log.restored_revision):
-        serves_from = core.status().committed
+        # With two voters, a log is admitted before a new leader knows which entries are committed.
+        serves_from = max(core.status().committed, core.admitted_index)
     return replace(
         info,
         is_recovering=new_log is not None,

@@ -422,6 +422,11 @@ class RawNode:
         """Return the recovery status of this member's new log, or None if it already counts toward the quorum."""
         return recovery.recovery_status(self._raft)
 
+    @property
+    def admitted_index(self) -> Index:
+        """The index at which the current leader admitted this member's new log, or 0."""
+        return self._raft.recovery_responses.admitted_index
+
     def unacked_appends(self) -> list[UnackedAppend]:
         """Return the oldest unacknowledged message sent to each follower. The list is empty on a non-leader."""
         return replication.unacked_appends(self._raft)

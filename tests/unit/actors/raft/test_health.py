@@ -2,13 +2,18 @@
 
 from __future__ import annotations
 
+from dataclasses import replace
+
 from tests.doubles.files import MemoryFileSystem
 from tests.unit.actors.memory_cluster import MemoryCluster, MemoryNode
+from tests.unit.core.raft.nodes import node_of, persist, start_of
 from zetcd.actors.actor import APPLY
+from zetcd.actors.raft.health import with_serving_state
 from zetcd.health.verdict import Status, codes
 from zetcd.health.verdict.assessment import assess
 from zetcd.messages.health import ClusterView
-from zetcd.messages.node import LeaderInfo
+from zetcd.messages.node import LeaderInfo, Role
+from zetcd.messages.raft import Append, EntryType, Heartbeat, LogEntry, LogIdentity
 from zetcd.runtime.peers.lane_monitor import LinkState
 from zetcd.runtime.peers.links import KIND_CONTROL
 
@@ -103,3 +108,18 @@ def test_reports_from_before_an_election_make_no_follower_behind(cluster):
     view = leader.supervisor.of(ClusterView)[-1]
     assert {each.leader for each in view.reports} == {old.id}
     assert [each.is_behind for each in view.own.followers if each.id != old.id] == [False]
+
+
+def test_a_new_log_of_two_voters_serves_only_once_its_admission_is_applied() -> None:
+    """The new leader does not know yet that its predecessor, whose disk is lost, committed entry 2."""
+    core = node_of(
+        replace(start_of(voters=(1, 2)), log_identity=LogIdentity(11, is_recovering=True))
+    )
+    entries = tuple(
+        LogEntry(EntryType.NORMAL, term, index, b"") for index, term in enumerate((4, 4, 5, 5), 1)
+    )
+    core.step(Append(2, 1, 5, 0, 0, 1, entries))
+    persist(core)
+    core.step(Heartbeat(2, 1, 5, 1, admitted_log_id=11, admitted_index=4))
+    info = with_serving_state(LeaderInfo(5, 2, Role.FOLLOWER, serves_from=None), core)
+    assert (core.committed, info.is_recovering, info.serves_from) == (1, False, 4)
