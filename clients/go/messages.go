@@ -501,7 +501,7 @@ func (m *DeleteRangeResponse) walk(c *coder) {
 type DowngradeRequest struct {
 	// The operation to perform.
 	Action DowngradeAction
-	// The previous zetcd release to downgrade to, such as 0.3. Not required for CANCEL.
+	// The previous zetcd release to downgrade to, such as 0.12. Not required for CANCEL.
 	Version string
 }
 

@@ -14,7 +14,7 @@ from zetcd.commands.zetcdctl.cli import global_options
 from zetcd.commands.zetcdctl.main import root as zetcdctl
 from zetcd.commands.zetcdutl.main import root as zetcdutl
 
-_PROGRAMS = {"zetcd": zetcd, "zetcdctl": zetcdctl, "zetcdutl": zetcdutl}
+PROGRAMS = {"zetcd": zetcd, "zetcdctl": zetcdctl, "zetcdutl": zetcdutl}
 #: Matches a program name and its arguments, up to the next program name or the end of the command or sentence.
 _LINE = re.compile(
     r"(?<![\w.-])(zetcd(?:ctl|utl)?) (?=((?:(?!zetcd(?:ctl|utl)? |[.,:] )[^`;|&\n])*))"
@@ -35,7 +35,7 @@ def commands_in(text: str) -> set[str]:
 
 
 def _resolve(program: str, words: list[str]) -> tuple[str, click.Command]:
-    path, command, rest = program, _PROGRAMS[program], iter(words)
+    path, command, rest = program, PROGRAMS[program], iter(words)
     for word in rest:
         if not isinstance(command, click.Group):
             break

@@ -65,7 +65,13 @@ SERVING: Final = (
     Mutant(
         "replay is served",
         "a member that starts serves its store before that has what the log had",
-        (Edit(_STANDING, "serves_from = max(core.status().committed, core.admitted_index)", "serves_from = 0"),),
+        (
+            Edit(
+                _STANDING,
+                "serves_from = max(core.status().committed, core.admitted_index)",
+                "serves_from = 0",
+            ),
+        ),
         _named(
             _RAFT_TESTS,
             "test_a_member_that_starts_alone_serves_from_what_it_had",

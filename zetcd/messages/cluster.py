@@ -257,7 +257,7 @@ class DowngradeRequest(Message, frozen=True, tag=44):
     """Validates, enables or cancels a downgrade to the previous release."""
 
     action: DowngradeAction = DowngradeAction.VALIDATE
-    #: The version of the previous zetcd release, such as "0.3". This field is not required for the CANCEL action.
+    #: The version of the previous zetcd release, such as "0.12". This field is not required for the CANCEL action.
     version: str = ""
 
 

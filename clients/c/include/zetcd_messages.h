@@ -1413,7 +1413,7 @@ struct zetcd_move_leader_response {
 struct zetcd_downgrade_request {
     /** The operation to perform. A zetcd_downgrade_action. */
     int64_t action;
-    /** The previous zetcd release to downgrade to, such as 0.3. Not required for CANCEL. */
+    /** The previous zetcd release to downgrade to, such as 0.12. Not required for CANCEL. */
     zetcd_bytes version;
 };
 

@@ -468,7 +468,7 @@ messages! {
     DowngradeRequest = 44 {
         /// The operation to perform.
         action: DowngradeAction = Default::default(),
-        /// The previous zetcd release to downgrade to, such as 0.3. Not required for CANCEL.
+        /// The previous zetcd release to downgrade to, such as 0.12. Not required for CANCEL.
         version: String = Default::default(),
     }
 
