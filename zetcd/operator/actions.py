@@ -116,6 +116,8 @@ class CreateCheck(Action, frozen=True):
 
     template: Template
     incarnation: str
+    #: The history to leave out; see `Served.history`.
+    own: str = ""
 
 
 class DisableBootstrap(Action, frozen=True):

@@ -15,6 +15,7 @@ from zetcd.operator.rules import (
     authentication,
     certificates,
     founding,
+    later_history,
     members,
     pods,
     record,
@@ -31,6 +32,7 @@ Rule = Callable[[Cluster], Step | None]
 #: The rules are evaluated in order until one of them takes an action or waits. Rules listed after `no_leader` can
 #: assume that there is a leader and that the member list is available.
 RULES: Final[tuple[Rule, ...]] = (
+    later_history.newer_volumes,
     record.remember,
     pods.stop_strays,
     volumes.write_marks,
@@ -41,6 +43,7 @@ RULES: Final[tuple[Rule, ...]] = (
     restore.force_survivor,
     pods.await_former_pods,
     pods.seed,
+    later_history.newer_archive,
     pods.start_pods,
     members.update_broken,
     troubles.quorum_lost,
@@ -66,6 +69,7 @@ MAINTENANCE_RULES: Final[tuple[Rule, ...]] = (
     certificates.renew,
     certificates.refresh,
     upkeep.write_objects,
+    later_history.run_check,
     upkeep.adopt,
     authentication.enable_authentication,
     upkeep.label_pods,

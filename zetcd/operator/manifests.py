@@ -70,10 +70,11 @@ _RESTORE_ONCE: Final = (
     f'{{ rm -rf {paths.DATA_PATH} && "$@" && sync && touch restored; }}'
 )
 #: A script that lists an archive's most recently modified clusters and their modification times. It lists only as many
-#: clusters as fit in a termination message. The arguments are the termination message file and the archive location.
+#: clusters as fit in a termination message. The arguments are the termination message file, the archive location and
+#: `CreateCheck.own`.
 LIST_ARCHIVE: Final = """\
 import json, os, subprocess, sys
-_, result, place = sys.argv
+_, result, place, own = sys.argv
 if "://" not in place:
     os.makedirs(place, exist_ok=True)
 listed = subprocess.run(["zetcd", "backup", "list", "--json", place], stdout=subprocess.PIPE)
@@ -83,6 +84,7 @@ found = [
     (max([part["last_time"] for part in each["restorable"]], default=""), each["name"])
     for each in json.loads(listed.stdout)
     if each["bases"] or each["restorable"] or each["damage"]
+    if not own.startswith("%x-%s" % (int(each["cluster_id"], 16), each["history_id"]))
 ]
 with open(result, "w") as file:
     json.dump({name: time for time, name in sorted(found)[-60:]}, file)
@@ -276,7 +278,7 @@ def check_pod(owner: Owner, order: CreateCheck) -> Json:
     pod = _Pod(owner, order.template, Claim(name="", member="", incarnation=order.incarnation))
     place = pod.mounted_path(backup.to, backup.claim)
     pod.configure_backup(None, backup)
-    command = ["python3", "-I", "-c", LIST_ARCHIVE, "/dev/termination-log", place]
+    command = ["python3", "-I", "-c", LIST_ARCHIVE, "/dev/termination-log", place, order.own]
     job = pod.container(MAIN_CONTAINER, command, backup.credentials)
     return pod.job(owner.names.check, ARCHIVE_CHECK, job)
 

@@ -31,6 +31,20 @@ class Timeouts(Struct, frozen=True):
     resync: float = 30
 
 
+class Served(SpecPart, frozen=True):
+    """The last time that the volumes in use were known to hold the latest history."""
+
+    #: The length of `Record.restores` at that time. Another restore makes this record void.
+    restores: int
+    #: The cluster id and the history id, joined by a hyphen.
+    history: str
+    time: float
+    #: The time at which the archive check began, if all members have stopped since.
+    check_began: float = 0
+    #: The other clusters that the check found to be archived after ``time``, oldest first, or None until it ends.
+    later: tuple[str, ...] | None = None
+
+
 class Record(SpecPart, frozen=True):
     """State that must survive operator restarts.
 
@@ -63,6 +77,8 @@ class Record(SpecPart, frozen=True):
     skipped: str = ""
     #: The uids of the copied claims that the most recent restore selected.
     copies: tuple[str, ...] = ()
+    #: It is kept only for a cluster with an archive.
+    served: Served | None = None
 
 
 class Claim(Struct, frozen=True, kw_only=True):
@@ -166,6 +182,8 @@ class Pod(Struct, frozen=True, kw_only=True):
     address: str = ""
     #: Whether the pod's main container is running.
     is_running: bool = False
+    #: The time at which the running main container started.
+    started: float = 0
     is_ready: bool = False
     #: The time at which ``is_ready`` last changed.
     since: float = 0

@@ -50,6 +50,36 @@ def test_two_restores_to_a_second_and_their_undo(main, namespace, writer):
     client.check(main.endpoints)
 
 
+def test_members_wait_when_a_restored_control_plane_names_outdated_volumes(
+    main, namespace, operator
+):
+    namespace.apply(archive_claim())
+    main.create(replicas=1, backup=BACKUP)
+    main.await_ready()
+    main.mark("early")
+    record, claim = main.status["record"], main.members()["main-0"]["claim"]
+    marks = namespace.get("pvc", claim)["metadata"]["annotations"]
+    restored(main, lambda: main.edit(restore={"id": "oops", "at": {"mark": "early"}}))
+    main.zetcdctl("put", "greeting", "later")
+    main.mark("late")
+
+    # Revert the objects, as a restore of the control plane would.
+    operator.stop()
+    main.delete_volumes(*main.members())
+    main.edit(restore=None)
+    for target, patch in (
+        (("pvc", claim), {"metadata": {"annotations": {"zetcd.dev/superseded": None} | marks}}),
+        (("zetcd", "main", "--subresource=status"), {"status": {"record": record}}),
+    ):
+        namespace.kubectl("patch", *target, "--type=merge", "--patch", json.dumps(patch))
+    until(lambda: len(namespace.list("pvc", "zetcd.dev/cluster=main")) == 1, "the claims to revert")
+    operator.start(settle="2m")
+    advice = main.await_state("Stuck", "the archive has a later history")["next"]
+    assert not main.pods()
+    restored(main, lambda: main.type(advice))
+    assert value(main, "greeting") == "later"
+
+
 def lose_quorum(main):
     """Delete all followers' volumes, and return the two recovery choices: the archive and the survivor."""
     survivor = main.status["leader"]

@@ -170,6 +170,24 @@ def copy_namespace(run, volumes=""):
     restore_namespace(run, volumes, f"copy-{next(run.model.serial)}")
 
 
+def back_up_control_plane(run):
+    """Return a function that reverts all objects to their present state, with their uids. No disk changes."""
+    model = run.model
+    spec, record = model.spec, model.record
+    saved = {name: dict(getattr(model, name)) for name in ("pods", "claims", "objects", "secrets")}
+
+    def restore(*, has_pods=True):
+        model.spec, model.record = spec, record
+        vars(model).update({name: dict(each) for name, each in saved.items()})
+        model.pods = model.pods if has_pods else {}
+        uids = {each.uid for each in model.pods.values()}
+        model.processes = {uid: each for uid, each in model.processes.items() if uid in uids}
+        # The kubelets start these pods again without the operator.
+        model.copied_pods |= uids - set(model.processes)
+
+    return restore
+
+
 FAULTS = (
     *(export, export, export, apply_export, apply_export, *[replace_with_a_restore] * 3),
     *(create_again, create_again, pause_and_retain, lose_namespace, *[restore_and_apply] * 2),

@@ -60,6 +60,8 @@ def _is_ordered_to_stop(model: Model, seen: ObservedState) -> bool:
     record = model.record or seen.record
     if not record.founded and not any(map(model.has_served_data, model.claims.values())):
         return True  # The user deleted the previous resource's volumes to start from scratch.
+    if record.served and record.served.later:
+        return True  # The members must not serve until the user has chosen a history.
     return seen.record.accepted.hibernated or bool(record.survivor) or _is_replaced(model, record)
 
 

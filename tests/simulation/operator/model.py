@@ -215,12 +215,19 @@ class Model:
         elif order.template.image == BAD_IMAGE:
             self.change(pod.name, obstacle="ErrImagePull: not found")
         elif pod.restore == ARCHIVE_CHECK:
-            found = {self.name_in_archive(e): timestamp(int(t)) for e, t in self.archived.items()}
-            self.change(pod.name, is_finished=True, exit_code=0, archived=found)
+            self._run_check(pod, order)
         elif pod.restore:
             self._run_job(pod, order, self.disk_of(pod))
         else:
             self._run_member(pod, order, self.disk_of(pod))
+
+    def _run_check(self, pod: Pod, order) -> None:
+        found = {
+            self.name_in_archive(each): timestamp(int(time))
+            for each, time in self.archived.items()
+            if f"{each.cluster_id:x}-{each.id:016x}" != order.own
+        }
+        self.change(pod.name, is_finished=True, exit_code=0, archived=found)
 
     def disk_of(self, pod: Pod) -> Disk:
         return self.mounts[pod.uid]
@@ -256,6 +263,8 @@ class Model:
             ended = {"exit_code": failure[0], "error": failure[1], "restarts": pod.restarts + 1}
             self.change(pod.name, is_running=False, **ended)
             return
+        if pod.uid not in self.processes:
+            self.change(pod.name, started=self.now)
         process = self.processes.setdefault(
             pod.uid, Process(pod.name, disk, order.template.quota_bytes, pod.version)
         )

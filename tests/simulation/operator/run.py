@@ -44,6 +44,8 @@ class Run:
         self.watcher, self.late = Watcher(self.model), []
         #: The manifests and the namespace backup saved by the user's tools.
         self.exports, self.namespace_backup = [], None
+        #: The version that the status has last asked the user to return to.
+        self.required_version = ""
 
     def edit(self, **fields) -> None:
         self.model.spec = replace(self.model.spec, **fields)
@@ -155,6 +157,7 @@ class Run:
                 faults.prepare_roll_back(self)
         elif needed := re.search(r"Set spec.version to (\d+\.\d+\.\d+)", text):
             self.edit(version=needed[1])
+            self.required_version = needed[1]
         elif damaged := re.search(r"To rebuild the member .* delete pvc (\S+)-volume-", text):
             with suppress(Refused):
                 faults.delete_claim(self, damaged[1])
@@ -166,13 +169,21 @@ class Run:
     def _take_back(self, failing: str) -> None:
         """Revert an update. If it changed only the placement, treat the member's failure as unrelated."""
         old, spec = self.model.record.applied, self.model.spec
+        if spec.version == self.required_version and len(self.model.pods) == 1:
+            # The only member has failed on both versions.
+            self._restore_the_newest()
+            return
         self.edit(version=old.version, image=old.image, config=old.config)
         if self.model.spec == spec and spec.spread != old.spread and failing in self.model.pods:
             faults.annotate(self, failing)
 
     def choose(self, way: str) -> None:
         """Carry out one of the options that the operator offers when it finds an earlier cluster's data."""
-        if " -p " in way:
+        if "--type merge" in way:
+            self.say(f"> {way}")
+            names = json.loads(shlex.split(way)[-1])["spec"]["foundBeside"]
+            self.edit(found_beside=tuple(names))
+        elif " -p " in way:
             self.type_command(way)
         elif "foundBeside" in way:
             self.say(f"> {way}")

@@ -18,9 +18,9 @@ from zetcd.operator.spec import Backup, Template
 pytestmark = pytest.mark.slow
 
 
-def checked(tmp_path, backup):
+def checked(tmp_path, backup, own=""):
     """Run the pod's command, and return the termination status as the operator would see it."""
-    pod = manifests.check_pod(OWNER, CreateCheck(Template("0.3.0", 1, backup=backup), "z1"))
+    pod = manifests.check_pod(OWNER, CreateCheck(Template("0.3.0", 1, backup=backup), "z1", own))
     (container,), message = pod["spec"]["containers"], tmp_path / "message"
     message.write_text("")
     command = [
@@ -41,6 +41,8 @@ def test_it_tells_an_empty_archive_from_a_full_one_and_from_one_that_cannot_be_r
     assert checked(tmp_path, backup).archived == {}
     days_of(history, in_folder(tmp_path, ArchiveKeys()), 2)
     assert checked(tmp_path, backup).archived == {f"{CLUSTER:016x}": "1970-01-06T12:00:00Z"}
+    assert checked(tmp_path, backup, f"{CLUSTER:x}-0123456789abcdef").archived == {}
+    assert checked(tmp_path, backup, f"{CLUSTER + 1:x}-0123456789abcdef").archived
     failed = checked(tmp_path, Backup("nonsense://archive"))
     assert (failed.is_finished, failed.archived) == (True, None)
     assert "nonsense://archive" in failed.error

@@ -151,7 +151,7 @@ def test_a_lost_record_is_derived_from_the_claims_and_not_from_an_old_annotation
     record, run.model.record = run.model.record, None
     run.model.annotation = old if is_annotated else None
     assert {type(each) for each in actions_until(run)} <= {a.Save, a.DropAnnotation}
-    assert run.model.record == record
+    assert replace(run.model.record, served=None) == replace(record, served=None)
 
 
 def test_the_cluster_of_the_operator_of_0_3_0_is_taken_over_without_a_restart(run):

@@ -115,6 +115,7 @@ def pod_of(source: Json) -> Pod:
         node=spec.get("nodeName", ""),
         address=status.get("podIP", ""),
         is_running="running" in main.get("state", {}),
+        started=seconds_of(main.get("state", {}).get("running", {}).get("startedAt")),
         is_ready=ready.get("status") == "True",
         since=seconds_of(ready.get("lastTransitionTime") or metadata["creationTimestamp"]),
         is_terminating="deletionTimestamp" in metadata,

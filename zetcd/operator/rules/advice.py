@@ -52,6 +52,7 @@ def unreachable_advice(cluster: Cluster, pods: list[Pod]) -> str:
 def restore_command(cluster: Cluster, source: dict[str, str]) -> str:
     """Return a kubectl command that requests a restore, using a restore id that has not been used before."""
     used = {*cluster.record.restores, cluster.spec.restore.id if cluster.spec.restore else ""}
+    used.update(each for claim in cluster.world.claims for each in claim.restore_ids)
     ids = (f"restore-{number}" for number in range(1, len(used) + 2))
     order = {"id": next(each for each in ids if each not in used), "from": source}
     patch = json.dumps(

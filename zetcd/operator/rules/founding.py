@@ -62,7 +62,9 @@ def check_archive(cluster: Cluster) -> Step | None:
     pod = cluster.check
     backup = cluster.spec.backup
     order = cluster.restore
-    if backup is None or cluster.record.founded or (order and order.source.volumes):
+    if cluster.record.founded:
+        return None
+    if backup is None or (order and order.source.volumes):
         return None if pod is None or pod.is_terminating else _delete(pod)
     if pod is None:
         return step(State.CREATING, "", CreateCheck(cluster.template, cluster.record.incarnation))
