@@ -13,6 +13,8 @@ from zetcd.operator.effects.kube import KINDS
 _KINDS = KINDS | {
     "StatefulSet": ("apps/v1", "statefulsets"),
     "ConfigMap": ("v1", "configmaps"),
+    "Role": ("rbac.authorization.k8s.io/v1", "roles"),
+    "RoleBinding": ("rbac.authorization.k8s.io/v1", "rolebindings"),
     "ResourceQuota": ("v1", "resourcequotas"),
     "LimitRange": ("v1", "limitranges"),
 }

@@ -101,6 +101,11 @@ backup:
 # can start. Copy the list from the output of `kubectl logs POD -c restore`.
 foundBeside: []
 
+rbac:
+  # Without backups, create a Role that lets the pods record in the ConfigMap NAME-founded that the cluster has served.
+  # If you may not create Roles, disable this, and have pod.serviceAccountName allowed to patch that ConfigMap.
+  create: true
+
 # Restores a backup into empty volumes, unless the cluster is already serving. Remove these values after the restore.
 restore:
   # URL of the archive, or its directory on the claimed volume. The claim, credentials and identity settings are

@@ -5,9 +5,12 @@ import os
 import re
 import shutil
 import signal
+import ssl
 import subprocess
 import sys
-from contextlib import suppress
+import threading
+from contextlib import contextmanager, suppress
+from http.server import BaseHTTPRequestHandler, HTTPServer
 from pathlib import Path
 
 import httpx2
@@ -15,6 +18,7 @@ import psutil
 import pytest
 
 from bench.systems.member import MemberProcess
+from tests.certificates import Authority
 from tests.charts.rendering import containers_of, pod_of, render
 from tests.integration.cluster import has_ended, wait_until
 from tests.ports import free_ports
@@ -23,7 +27,11 @@ from tests.wording import mentions
 pytestmark = [pytest.mark.charts, pytest.mark.timeout(600)]
 
 PATIENCE_SECONDS = 180
-ENVIRONMENT = os.environ | {"PATH": f"{Path(sys.executable).parent}:{os.environ['PATH']}"}
+ENVIRONMENT = os.environ | {
+    "PATH": f"{Path(sys.executable).parent}:{os.environ['PATH']}",
+    "KUBERNETES_SERVICE_HOST": "127.0.0.1",
+    "KUBERNETES_SERVICE_PORT": "0",
+}
 BACKUP = {"claim": "archive", "to": "prod"}
 
 
@@ -59,6 +67,7 @@ class Pods:
         for old, new in {
             "/var/lib/zetcd": self.volume(number),
             "/etc/zetcd/config": self._directory,
+            "/etc/zetcd/founded": self._directory / "founded",
             "/backup/": f"{self._directory}/",
             "PAUSE_SECONDS = 3": "PAUSE_SECONDS = 0.5",
         }.items():
@@ -229,8 +238,91 @@ def test_a_pod_that_is_copied_to_another_namespace_does_not_start(new_pods, cont
     assert mentions(pods.log(0, container), "Error:", "namespace team")
 
 
-def test_an_only_member_starts_in_any_namespace():
-    assert containers_of(render(replicas=1))["zetcd"]["command"] == ["zetcd"]
+def test_an_only_member_starts_in_any_namespace_even_if_it_cannot_write_its_record(new_pods):
+    pods = new_pods("main", replicas=1)
+    pods.namespace = "copy"
+    pods.start(0, "zetcd")
+    pods.await_ready()
+    until(lambda: "cannot patch the ConfigMap" in pods.log(0, "zetcd"), "the warning")
+
+
+@contextmanager
+def mounted_config_map(directory):
+    """Accept patches of the ConfigMap as the apiserver does, and mount it as the kubelet does. Yield the port."""
+    authority = Authority(directory)
+    (directory / "token").write_text("token")
+    authority.file.rename(directory / "ca.crt")
+    issued = authority.issue("apiserver", addresses=("127.0.0.1",))
+    context = ssl.create_default_context(ssl.Purpose.CLIENT_AUTH)
+    context.load_cert_chain(issued.certificate, issued.key)
+
+    class Handler(BaseHTTPRequestHandler):
+        def do_PATCH(self):
+            assert self.path == "/api/v1/namespaces/team/configmaps/main-founded"
+            assert self.headers["Authorization"] == "Bearer token"
+            patch = json.loads(self.rfile.read(int(self.headers["Content-Length"])))
+            for name, text in patch["data"].items():
+                (directory / name).write_text(text)
+            self.send_response(200)
+            self.end_headers()
+
+    with HTTPServer(("127.0.0.1", 0), Handler) as server:
+        server.socket = context.wrap_socket(server.socket, server_side=True)
+        threading.Thread(target=server.serve_forever, daemon=True).start()
+        try:
+            yield server.server_port
+        finally:
+            server.shutdown()
+
+
+def test_without_backups_a_lost_cluster_is_replaced_only_on_request(new_pods, tmp_path):
+    pods, record = new_pods("main"), tmp_path / "main/founded/served"
+
+    def start(*numbers):
+        for number in numbers:
+            pods.start(number, "zetcd")
+
+    with mounted_config_map(record.parent) as port:
+        pods.variables = {"KUBERNETES_SERVICE_PORT": str(port)}
+        start(0)
+        until((pods.volume(0) / "data/wal").exists, "the first founder")
+        assert not record.exists()
+        start(1, 2)
+        pods.await_ready()
+        pods.type("zetcdctl", "put", "key", "value")
+        until(record.exists, "the record")
+
+        # The members with data restart without waiting, and fill the other.
+        pods.lose(2)
+        assert [pods.stop(number, "zetcd") for number in (0, 1)] == [0, 0]
+        start(0, 1, 2)
+        pods.await_ready()
+        assert pods.type("zetcdctl", "get", "key", "--print-value-only") == "value\n"
+
+        pods.lose(0, 1, 2)
+        start(0, 1, 2)
+        for number in pods.numbers:
+            until(lambda n=number: "patch configmap main-founded" in pods.log(n, "zetcd"), "advice")
+            assert not (pods.volume(number) / "data").exists()
+        record.unlink()
+        pods.await_ready()
+        assert pods.type("zetcdctl", "get", "key") == ""
+        until(record.exists, "the record of the new cluster")
+
+
+@pytest.mark.parametrize(
+    ("values", "kinds"),
+    [
+        ({}, {"ConfigMap", "Role", "RoleBinding"}),
+        ({"rbac": {"create": False}}, {"ConfigMap"}),
+        ({"backup": BACKUP}, set()),
+        ({"storage": {"ephemeral": True}}, set()),
+    ],
+)
+def test_the_record_is_rendered_empty_and_only_where_it_is_needed(values, kinds):
+    found = [each for name, each in render(**values).items() if name.endswith("/main-founded")]
+    assert {each["kind"] for each in found} == kinds
+    assert not any("data" in each for each in found)
 
 
 def test_a_member_is_started_only_with_the_root_password_which_is_never_replaced(new_pods):

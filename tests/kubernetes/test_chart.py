@@ -147,7 +147,7 @@ def lose_two_volumes(namespace):
     namespace.kubectl("scale", "statefulset/main", "--replicas=1")
     namespace.kubectl("delete", "pvc", "data-main-1", "data-main-2")
     namespace.kubectl("scale", "statefulset/main", "--replicas=3")
-    diagnosis = re.compile("lost its data|not bootstrapping a cluster")
+    diagnosis = re.compile("this volume is empty|lost its data|not bootstrapping a cluster")
     log = ("logs", "main-1")
     until(lambda: diagnosis.search(namespace.kubectl(*log, check=False)), "the diagnosis")
     until(lambda: namespace.ready_pods() == [], "no member to be ready")
@@ -186,6 +186,34 @@ def test_each_lost_quorum_continues_from_the_survivors_snapshot(
         for each in clients:
             each.check()
         main.install()
+
+
+def test_without_backups_a_lost_cluster_is_replaced_only_on_request(namespace, image, rig):
+    main = Release(namespace, image, replicas=1)
+
+    def await_record():
+        until(lambda: namespace.get("configmap", "main-founded").get("data"), "the record")
+
+    main.install()
+    main.zetcdctl("put", "key", "value")
+    await_record()
+    main.install(config={"snapshot-count": 2_000_000})
+    assert main.zetcdctl("get", "key", "--print-value-only").strip() == "value"
+
+    main.delete_volumes("main-0")
+    advice = until(
+        lambda: re.search("kubectl -n .*", namespace.kubectl("logs", "main-0", check=False)),
+        "the advice",
+    )
+    assert not main.is_ready("main-0")
+    rig.run("bash", "-euc", advice[0])
+    main.await_members()
+    assert not main.zetcdctl("get", "key").strip()
+    await_record()
+
+    namespace.helm("uninstall", "main", "--wait")
+    namespace.kubectl("delete", "pvc", "data-main-0")
+    main.install()
 
 
 def test_a_deleted_namespace_comes_back_twice_from_the_encrypted_archive(

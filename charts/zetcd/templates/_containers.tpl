@@ -89,10 +89,7 @@ command:
 {{/* Runs files/volume.py. Takes (list $ job snapshot), and ends within args. */}}
 {{- define "zetcd.volumeCommand" -}}
 {{- $ := first . }}
-{{- $members := dict }}
-{{- range include "zetcd.members" $ | splitList " " }}
-  {{- $_ := set $members . (printf "%s.%s:2381" . (include "zetcd.domain" $)) }}
-{{- end }}
+{{- $members := include "zetcd.metricsAddresses" $ | fromJson }}
 {{- $plan := dict "members" $members "archive" $.Values.backup.to "foundBeside" ($.Values.foundBeside | default list) "snapshot" (last .) -}}
 workingDir: /var/lib/zetcd
 {{ include "zetcd.command" $ }}
@@ -113,6 +110,9 @@ name: zetcd
 {{- if and .Values.storage.ephemeral (not (or .Values.backup.to .Values.restore.archive .Values.restore.snapshot)) }}
 {{ include "zetcd.volumeCommand" (list . "supervise" "") }}
 - zetcd
+{{- else if include "zetcd.foundedName" . }}
+{{ include "zetcd.foundedCommand" . }}
+- zetcd
 {{- else }}
 {{ include "zetcd.command" . }}
 - zetcd
@@ -123,6 +123,9 @@ args:
 {{ include "zetcd.container" . }}
 {{- if not (include "zetcd.hasOwnMemory" .) }}
 - {name: zetcd-memory, mountPath: /dev/shm}
+{{- end }}
+{{- if include "zetcd.foundedName" . }}
+- {name: zetcd-founded, mountPath: /etc/zetcd/founded, readOnly: true}
 {{- end }}
 {{- if .Values.native.keys.name }}
 - {name: native, mountPath: /etc/zetcd/native, readOnly: true}

@@ -83,6 +83,9 @@ spec:
       {{- /* It has no size: the member keeps its store within a share of its memory limit. */}}
       - {name: zetcd-memory, emptyDir: {medium: Memory}}
       {{- end }}
+      {{- if include "zetcd.foundedName" . }}
+      - {{ include "zetcd.foundedVolume" . | indent 8 | trim }}
+      {{- end }}
       {{- range $v.pod.volumes }}
       - {{ toJson . }}
       {{- end }}
