@@ -42,7 +42,7 @@ from zetcd.runtime.lmdb.backend import LmdbBackend
 _DAMAGES_PER_STORE = 100
 _CPU_SECONDS_MAX = 10
 #: The "forgotten" state simulates keys that were written long ago. It is the only state in which a wrong result is
-#: tolerated ("Before damage is detected" in docs/internals/repair.md).
+#: tolerated ("Outdated pages" in docs/internals/repair.md).
 _STATES = ("running", "stopped", "forgotten")
 
 
@@ -102,7 +102,7 @@ class _Store:
         backend.close()
 
     def _open(self) -> LmdbBackend:
-        return LmdbBackend(self._file.parent, map_bytes=1 << 26)
+        return LmdbBackend(self._file.parent, map_bytes=1 << 26, is_on_disk=lambda: True)
 
     def _execute(self, request):
         output = self._machine.applier.apply_entries([self._machine.entry(request)], 0.0)

@@ -87,6 +87,11 @@ SECTIONS = {
             "fuzz the parsers, stopping at the first failure",
             "TARGET=name SEED=n COUNT=inputs",
         ),
+        "bit-flips": Entry(
+            "DEV BUILD",
+            "flip one bit at a time in a store on disk, and check that no answer is wrong",
+            "FIRST_SEED=n COUNT=flips",
+        ),
         "fuzz-pipes": Entry(
             "DEV",
             "fuzz the C pipe implementation under sanitizers for ten minutes",

@@ -184,6 +184,7 @@ def _models() -> dict[str, str | list[str]]:
         ],
         "fuzz": model("tests.fuzz", options("TARGET"), seed(), options("COUNT")),
         "fuzz-pipes": model("tests.fuzz.pipes.programs", seed(), times),
+        "bit-flips": f"{on_build()} -m tests.unit.runtime.lmdb.bit_flips {seeds(10_000)}",
         "mutants": model("tests.mutants", match(), options("JOBS")),
     }
 

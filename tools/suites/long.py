@@ -60,6 +60,7 @@ LONG_SUITES = (
     Suite("search", 2, "STORY=removal"),
     Suite("fuzz", 3, "COUNT=4000"),
     Suite("fuzz-pipes", 1, "COUNT=10", ("cc",)),
+    Suite("bit-flips", 8),
     Suite("sim", 1, "COUNT=30"),
     Suite("sim:MILD=1", 0.5, "COUNT=20"),
     Suite("sim:UPGRADE=1", 0.5, "COUNT=20"),

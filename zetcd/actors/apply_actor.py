@@ -506,8 +506,6 @@ class ApplyActor(Actor):
         if self._encryption is not None:
             self._encryption.prepare_for(entries)
         self._long_entry.entries = wanted
-        moves = self._maintenance.moves
-        self._applier.recent_changes.verifies_others = moves is None or not moves.is_in_memory
         output = self._applier.apply_entries(wanted, now, self._pause)
         done = output.counts.entries_skipped + output.counts.entries
         if done < len(entries):

@@ -58,8 +58,8 @@ from zetcd.messages.state import SnapshotActorState
 from zetcd.runtime.files.checkpoints import CheckpointFiles
 from zetcd.runtime.files.gradual_removal import GradualFileSystem
 from zetcd.runtime.files.history_file import read_history
-from zetcd.runtime.lmdb.backend import LmdbBackend
 from zetcd.runtime.lmdb.checkpoint import LmdbSource
+from zetcd.runtime.lmdb.member_store import open_member_store
 from zetcd.runtime.lmdb.placement import placement_of
 from zetcd.runtime.mailbox import Address
 from zetcd.runtime.peers.routes import PeerRoutes
@@ -257,9 +257,7 @@ def build(setting: ActorContext) -> tuple[Actor, Sequence[Pollable]]:
     def open_store() -> OpenedStore | None:
         map_bytes = config.map_bytes()
         try:
-            backend = LmdbBackend(
-                Path(config.store_dir()), map_bytes=map_bytes, readonly=True, keys=keys
-            )
+            backend = open_member_store(config, keys, readonly=True)
         except NotCapable:
             return None
         return OpenedStore(backend, LmdbSource(backend, map_bytes=map_bytes), backend.close)

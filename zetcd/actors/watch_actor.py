@@ -12,7 +12,6 @@ from __future__ import annotations
 import sys
 from collections import deque
 from collections.abc import Callable, Sequence
-from pathlib import Path
 from random import Random
 from typing import Final
 
@@ -48,6 +47,7 @@ from zetcd.messages.node import (
 from zetcd.messages.watch_feed import WatchRead
 from zetcd.runtime.clock import Clock
 from zetcd.runtime.lmdb.backend import LmdbBackend
+from zetcd.runtime.lmdb.member_store import open_member_store
 from zetcd.runtime.mailbox import Address, Mailbox
 from zetcd.runtime.processes.memory import Memory
 from zetcd.runtime.sockets.inlet import Pollable
@@ -311,8 +311,7 @@ def build(setting: ActorContext) -> tuple[Actor, Sequence[Pollable]]:
 
     def open_store() -> LmdbBackend | None:
         try:
-            directory = Path(config.store_dir())
-            backend = LmdbBackend(directory, map_bytes=config.map_bytes(), readonly=True, keys=keys)
+            backend = open_member_store(config, keys, readonly=True)
         except NotCapable:
             return None
         opened.append(backend)

@@ -37,6 +37,7 @@ from zetcd.runtime.files.repair_ledger import read_ledger
 from zetcd.runtime.lmdb import trust as lmdb_trust
 from zetcd.runtime.lmdb.backend import LmdbBackend
 from zetcd.runtime.lmdb.checkpoint import store_factory
+from zetcd.runtime.lmdb.member_store import open_member_store, verify_file
 from zetcd.runtime.lmdb.placement import MemoryPlacement, placement_of
 from zetcd.runtime.lmdb.places import active_dir_of
 from zetcd.telemetry.progress import StartProgress
@@ -78,12 +79,14 @@ def open_store(
     files, placement = OSFileSystem(), placement_of(config)
     files.make_directory(config.disk_store_dir())
     if isinstance(placement, MemoryPlacement):
-        placement.choose_location(lambda: _rebuilt_bytes(config, files))
+        placement.choose_location(
+            lambda: _rebuilt_bytes(config, files), lambda file: verify_file(file, keys)
+        )
     home = active_dir_of(config)
 
     def open_tables(_home: Path) -> LmdbBackend:
         placement.prepare_opening()
-        return LmdbBackend(Path(config.store_dir()), map_bytes=config.map_bytes(), keys=keys)
+        return open_member_store(config, keys, readonly=False)
 
     backend = open_tables_of(config, files, lmdb_trust.trust_token(home), open_tables, shortfall)
     lmdb_trust.add_sentinel(home)

@@ -11,7 +11,6 @@ import random
 import sys
 import time
 from collections.abc import Callable, Iterator
-from pathlib import Path
 from typing import Final, Generic, TypeVar
 
 import structlog
@@ -96,6 +95,7 @@ from zetcd.messages.state import GatewayActorState
 from zetcd.messages.top import GatewayTraffic, TopQuery, TopResult, TrafficQuery
 from zetcd.messages.watch_feed import WatchPositions, WatchRoomWanted
 from zetcd.runtime.lmdb.backend import LmdbBackend
+from zetcd.runtime.lmdb.member_store import open_member_store
 from zetcd.runtime.mailbox import Address, Mailbox
 
 _Inbox = (
@@ -420,10 +420,9 @@ class GatewayActor(Actor, Generic[G]):
 
     def _open_store(self, now: float) -> None:
         """Open the store, or schedule a retry if the apply actor has not created it yet."""
-        directory, map_bytes = Path(self._config.store_dir()), self._config.map_bytes()
         try:
             keys = self._core.service.encryption_keys
-            store = LmdbBackend(directory, map_bytes=map_bytes, readonly=True, keys=keys)
+            store = open_member_store(self._config, keys, readonly=True)
         except NotCapable:
             self._open_store_at = now + _STORE_RETRY_SECONDS
             return

@@ -188,6 +188,20 @@ class EncryptionKeys:
         except (_invalid_tag(), ValueError, struct.error):
             raise DamagedCiphertext(f"failed to decrypt {len(content)} bytes") from None
 
+    def peek(self, start: bytes) -> bytes:
+        """Decrypt the start of some data without authenticating it, for a comparison with a copy.
+
+        Return b"" unless this process has already used the data's key and salt.
+        """
+        if start[:1] != MARK:
+            return start
+        cipher = self._ciphers.get(start[: _HEAD.size])
+        if cipher is None or len(start) <= _NONCE_END:
+            return b""
+        # GCM encrypts and decrypts with the same key stream. The new tag is discarded.
+        rest = start[_NONCE_END:]
+        return cipher.encrypt(start[_HEAD.size : _NONCE_END], rest, None)[: len(rest)]
+
     def _cipher_of(self, head: bytes) -> AESGCM:
         """Derive and cache the per-process cipher identified by the header ``head``."""
         from cryptography.hazmat.primitives.ciphers.aead import AESGCM  # noqa: PLC0415

@@ -24,7 +24,7 @@ CACHED_MAX: Final = 2_048
 class RecentChanges:
     """Tracks a writer's recent changes across transactions. It becomes invalid if a transaction is aborted."""
 
-    __slots__ = ("_attached", "_entries", "_sorted", "verifies_others")
+    __slots__ = ("_attached", "_entries", "_sorted")
 
     def __init__(self) -> None:
         #: Maps each index key to its newest entry.
@@ -33,13 +33,6 @@ class RecentChanges:
         self._sorted: list[bytes] | None = None
         #: A lower bound on the number of keys attached to each lease. Counts of 0 are not stored.
         self._attached: dict[LeaseID, int] = {}
-        #: Whether index entries that are not cached here must be verified against their records. This is needed for a
-        #: store on disk, where a flipped bit could otherwise be copied into a new record with a valid checksum.
-        self.verifies_others = False
-
-    def is_cached(self, place: bytes) -> bool:
-        """Return whether an index key's newest entry is cached, so that `check_entry` can verify it."""
-        return place in self._entries
 
     def record_write(self, place: bytes, entry: bytes) -> None:
         """Record the entry that was just written for an index key."""

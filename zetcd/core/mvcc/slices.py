@@ -75,10 +75,6 @@ def live_slices(
         reading.work = 0
         found = scan.take(keys_max)
         slicer.record_work(reading.work + len(found))
-        if view.recent is not None and view.recent.verifies_others:
-            for whole_key, found_entry in found:
-                view.verify(whole_key, found_entry)
-                slicer.record_work(1)
         if found:
             yield found
         keys_max = min(4 * keys_max, STEP_KEYS_MAX)

@@ -17,7 +17,7 @@ from typing import Final, TypeAlias
 
 from zetcd.common.scalars import Revision
 from zetcd.core.mvcc.backend import ReadTable, ReadTransaction, Table, WriteTransaction
-from zetcd.core.mvcc.compression import head_of, with_blank_value
+from zetcd.core.mvcc.compression import with_blank_value
 from zetcd.core.mvcc.index_key import PLAIN_BYTES_MAX, has_plain_bounds, index_key, scan_bounds
 from zetcd.core.mvcc.key_blocks import FIRST, KeyBlocks, live_count
 from zetcd.core.mvcc.recent_changes import RecentChanges
@@ -56,9 +56,7 @@ class View:
 
     __slots__ = (
         "_blocks",
-        "_heads",
         "_transaction",
-        "_verified",
         "index",
         "recent",
         "rev",
@@ -80,10 +78,6 @@ class View:
         self._transaction = transaction
         self._blocks = blocks
         self.recent = recent
-        self._heads: ReadTable | None = None
-        #: The most recently verified index key. This avoids a second check when a transaction compares a key and then
-        #: writes it.
-        self._verified = b""
         self.rev: ReadTable = transaction.table(Table.REV)
         self.index: ReadTable = transaction.table(Table.INDEX)
         self.state = load_state(transaction) if state is None else state
@@ -108,24 +102,7 @@ class View:
         entry = self.index.get(place)
         if self.recent is not None:
             self.recent.check_entry(self.index, place, entry)
-            if (
-                self.recent.verifies_others
-                and entry is not None
-                and place != self._verified
-                and not self.recent.is_cached(place)
-            ):
-                self.verify(place, entry)
-                self._verified = place
         return entry
-
-    def verify(self, key: bytes, entry: bytes) -> None:
-        """Raise `ReadTable.damaged` if an index entry does not match its record. The value is not decompressed."""
-        if self._heads is None:
-            self._heads = self.rev.left_compressed()
-        record = self._heads.get(record_key_of(entry))
-        if record is None:
-            raise self.index.damaged("an index entry refers to a missing record")
-        self._check(key, entry, head_of(record))
 
     def entry(self, key: bytes, revision: Revision | None = None) -> bytes | None:
         """Return the index entry for ``key`` at ``revision`` (default: current), or None if the key is not live."""

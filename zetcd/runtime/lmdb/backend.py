@@ -33,6 +33,7 @@ from zetcd.core.mvcc.backend import (
 from zetcd.core.mvcc.state import STATE_KEY
 from zetcd.errors import InvariantViolation, NotCapable
 from zetcd.runtime.lmdb.address_space import free_map_bytes, open_mapped
+from zetcd.runtime.lmdb.checked_table import CheckedTable
 from zetcd.runtime.lmdb.encoded_table import (
     ENCRYPTED_TABLES,
     check_unmarked,
@@ -40,20 +41,25 @@ from zetcd.runtime.lmdb.encoded_table import (
     encoded_table,
 )
 from zetcd.runtime.lmdb.failures import damage, disk_failure
-from zetcd.runtime.lmdb.file_names import TABLES_NAME
+from zetcd.runtime.lmdb.file_names import TABLE_NAMES, TABLES_NAME
 from zetcd.runtime.lmdb.page_copy import LmdbCopy
-from zetcd.runtime.lmdb.pages import free_pages
+from zetcd.runtime.lmdb.pages import current_meta, free_pages
 from zetcd.runtime.lmdb.read_ahead import ReadAhead
+from zetcd.runtime.lmdb.row_checks import RowChecks
 from zetcd.runtime.lmdb.table import LmdbReadTable, LmdbWriteTable, Pair
+from zetcd.runtime.lmdb.trees import END, StoreFile, Trees
 
 #: The maximum number of concurrent readers. This is enough for 32 gateways, the watch and snapshot actors, and tools,
 #: along with their spare transactions.
 _READERS_MAX: Final = 512
 #: The number of read transactions to cache for reuse, so that starting a transaction does not require a system call.
 _SPARE_TRANSACTIONS: Final = 4
+#: LMDB does not write pages that it allocates and frees in one transaction, so a file can end before its last page.
+#: This is twice what a transaction can hold.
+_UNWRITTEN_BYTES_MAX: Final = 1 << 30
+_BEYOND_THE_END: Final = "the number of the last page is far beyond the end of the file"
 
 _META: Final = int(Table.META)
-_TABLE_NAMES: Final = tuple(table.name.lower().encode() for table in Table)
 
 
 class LmdbBackend:
@@ -69,6 +75,7 @@ class LmdbBackend:
         is_file: bool = False,
         keys: EncryptionKeys | None = None,
         has_values: bool = True,
+        is_on_disk: Callable[[], bool] | None = None,
     ) -> None:
         """Open the tables, creating them if necessary unless ``readonly`` is set.
 
@@ -80,6 +87,7 @@ class LmdbBackend:
             is_file: Whether ``directory`` is the path of the LMDB file itself, which can have any name.
             keys: The keys used to encrypt and decrypt values, or None if encryption is disabled.
             has_values: If False, no values will be read, so the encryption keys are not required.
+            is_on_disk: Tells where the file is once it has been opened. On disk, every operation is verified.
 
         Raises:
             MissingEncryptionKey: values are encrypted with a key that is not in ``keys``.
@@ -125,6 +133,10 @@ class LmdbBackend:
             raise NotCapable("the store is not ready yet") from error
         self._page_bytes = self._environment.stat()["psize"]
         self._read_ahead = ReadAhead(self._descriptor)
+        self.is_on_disk = is_on_disk
+        is_checked = is_on_disk is not None and is_on_disk()
+        self._checked = StoreFile(self._descriptor, self._page_bytes) if is_checked else None
+        self._genuine_rows: set[int] = set()
         if readonly:
             self._refuse_replaced(directory, inode)
         if has_values:
@@ -142,6 +154,8 @@ class LmdbBackend:
         # meantime.
         if self._readonly and error.code == errno.ENOENT:
             return NotCapable("the store is not ready yet")
+        if isinstance(error, lmdb.MapResizedError) and not self._readonly:
+            return damage(_BEYOND_THE_END)
         if not has_writer and isinstance(error, lmdb.MemoryError):
             # Report this in the same way as a full disk, so that the caller aborts the copy.
             reason = "out of address space (check ulimit -v or LimitAS=)"
@@ -160,17 +174,58 @@ class LmdbBackend:
             raise missing
 
     def read(self) -> LmdbReadTransaction:
+        transaction = self._begin(is_write=False)
+        if self._checked is None:
+            return LmdbReadTransaction(transaction, self._databases, self._read_ahead, self.keys)
+        while True:
+            committed = transaction.id()
+            meta = current_meta(self._descriptor, committed, self._page_bytes)
+            # The writer starts to overwrite this meta page once the next commit is visible.
+            latest = self._environment.begin()
+            is_latest = latest.id() == committed
+            latest.abort()
+            if is_latest:
+                break
+            transaction.abort()
+            transaction = self._environment.begin()
+        checks = self._checks(transaction, meta, committed, is_writer=False)
+        return LmdbReadTransaction(
+            transaction, self._databases, self._read_ahead, self.keys, checks
+        )
+
+    def _begin(self, *, is_write: bool) -> lmdb.Transaction[bytes]:
         self._read_ahead.reset()
-        transaction = self._environment.begin()
-        return LmdbReadTransaction(transaction, self._databases, self._read_ahead, self.keys)
+        try:
+            return self._environment.begin(write=True) if is_write else self._environment.begin()
+        except lmdb.MapResizedError:
+            if self._readonly:
+                raise
+            # Only the writer can make the file grow.
+            raise damage(_BEYOND_THE_END) from None
+
+    def _checks(
+        self, transaction: lmdb.Transaction[bytes], meta: bytes, committed: int, *, is_writer: bool
+    ) -> RowChecks:
+        """Return the checks for a transaction that began after ``committed``. Abort it if that fails."""
+        assert self._checked is not None
+        try:
+            trees = Trees(self._checked, meta, committed)
+        except BaseException:
+            transaction.abort()
+            raise
+        return RowChecks(trees, self._genuine_rows, self.keys, is_writer=is_writer)
 
     def observe_commits(self, observe: Callable[[float], None]) -> None:
         """Call ``observe`` with the duration of each commit, in seconds."""
         self._observe_commit = observe
 
     def write(self) -> LmdbWriteTransaction:
-        self._read_ahead.reset()
-        transaction = self._environment.begin(write=True)
+        transaction = self._begin(is_write=True)
+        checks = None
+        if self._checked is not None:
+            committed = transaction.id() - 1
+            meta = current_meta(self._descriptor, committed, self._page_bytes)
+            checks = self._checks(transaction, meta, committed, is_writer=True)
         return LmdbWriteTransaction(
             transaction,
             self._databases,
@@ -178,6 +233,7 @@ class LmdbBackend:
             self._file,
             keys=self.keys,
             observe_commit=self._observe_commit,
+            checks=checks,
         )
 
     def size(self, exact_from: int = 0) -> BackendSize:
@@ -191,6 +247,11 @@ class LmdbBackend:
         except FileNotFoundError:
             # On a bind mount from Windows, this happens to a reader that has yet to reopen a replaced store.
             file_bytes = pages * self._page_bytes
+        if (
+            self._checked is not None
+            and pages * self._page_bytes > file_bytes + _UNWRITTEN_BYTES_MAX
+        ):
+            raise damage(_BEYOND_THE_END)
         return BackendSize(
             file_bytes,
             (pages - free) * self._page_bytes,
@@ -201,6 +262,11 @@ class LmdbBackend:
     def map_bytes(self) -> int:
         """The maximum size of the file."""
         return self._environment.info()["map_size"]
+
+    @property
+    def tables_count(self) -> int:
+        """The number of tables in the file."""
+        return len(self._databases)
 
     def reader_check(self) -> int:
         """Release the slots held by dead readers so that pages can be reused. Return the number released."""
@@ -231,20 +297,32 @@ class LmdbBackend:
         """Return a table's key-value pairs in order, starting after ``last``, or at the beginning if it is None.
 
         Reading stops after ``pairs_max`` pairs, or as soon as the total size reaches ``bytes_max``, so a short result
-        does not indicate the end of the table. Values are returned as stored, without being verified or decoded.
+        does not indicate the end of the table. Values are returned as stored. They are verified only on disk.
         """
-        self._read_ahead.begin_scan()
-        with self._environment.begin() as transaction:
-            cursor = transaction.cursor(self._databases[table])
-            if not (cursor.first() if last is None else _seek_after(cursor, table, last)):
-                return []
+        with self.read() as transaction:
+            self._read_ahead.begin_scan()
+            rows = transaction.stored(table)
+            key, value = last or (b"", b"")
+            if table in MULTI_VALUE_TABLES:
+                found = iter(rows.pairs_from((key, value + b"\0"), None, pairs_max))
+            else:
+                found = rows.scan(b"" if last is None else key + b"\0", None)
             pairs: list[Pair] = []
             total = 0
-            for pair in islice(cursor.iternext(keys=True, values=True), pairs_max):
+            for pair in islice(found, pairs_max):
                 pairs.append(pair)
                 total += len(pair[0]) + len(pair[1])
                 if total >= bytes_max:
                     break
+            # The checks of the index verify the records.
+            if (
+                rows.is_checked
+                and pairs
+                and table is not Table.REV
+                and table not in MULTI_VALUE_TABLES
+            ):
+                for _ in transaction.table(table).scan(pairs[0][0], pairs[-1][0]):
+                    pass
             return pairs
 
     def append_pairs(self, table: Table, pairs: list[Pair]) -> None:
@@ -279,9 +357,9 @@ class LmdbBackend:
     def _open_table(self, table: Table, *, may_create: bool) -> lmdb._Database:
         """Open or create one table."""
         if self._readonly:
-            return self._environment.open_db(_TABLE_NAMES[table], create=False)
+            return self._environment.open_db(TABLE_NAMES[table], create=False)
         return self._environment.open_db(
-            _TABLE_NAMES[table],
+            TABLE_NAMES[table],
             create=may_create,
             dupsort=table in MULTI_VALUE_TABLES,
             dupfixed=table in FIXED_VALUE_TABLES,
@@ -294,16 +372,6 @@ def inode_of(directory: Path) -> int:
         return directory.stat().st_ino
     except FileNotFoundError:
         return 0
-
-
-def _seek_after(cursor: lmdb.Cursor[bytes], table: Table, last: Pair) -> bool:
-    """Move to the first pair after ``last``, which need not exist. Return False if there is no such pair."""
-    key, value = last
-    if table in MULTI_VALUE_TABLES and cursor.set_range_dup(key, value):
-        return cursor.next() if cursor.value() == value else True
-    if not cursor.set_range(key):
-        return False
-    return cursor.next_nodup() if cursor.key() == key else True
 
 
 class _MissingTable:
@@ -364,7 +432,15 @@ class _MissingTable:
 class LmdbReadTransaction:
     """A read transaction over all tables."""
 
-    __slots__ = ("_databases", "_has_checksums", "_keys", "_read_ahead", "_tables", "_transaction")
+    __slots__ = (
+        "_checks",
+        "_databases",
+        "_has_checksums",
+        "_keys",
+        "_read_ahead",
+        "_tables",
+        "_transaction",
+    )
 
     def __init__(
         self,
@@ -372,8 +448,12 @@ class LmdbReadTransaction:
         databases: tuple[lmdb._Database, ...],
         read_ahead: ReadAhead,
         keys: EncryptionKeys | None = None,
+        checks: RowChecks | None = None,
     ) -> None:
-        """Wrap an LMDB transaction, using ``keys`` to decrypt values."""
+        """Wrap an LMDB transaction, using ``keys`` to decrypt values and ``checks`` to verify a store on disk."""
+        self._checks = checks
+        if checks is not None:
+            checks.open_table = self.table
         self._transaction = transaction
         self._databases = databases
         self._read_ahead = read_ahead
@@ -388,6 +468,13 @@ class LmdbReadTransaction:
             opened = self._tables[table] = self._open(table)
         return opened
 
+    def stored(self, table: Table) -> LmdbReadTable:
+        """Open a table for access to its raw rows, without decoding."""
+        database = self._databases[table]
+        if self._checks is None:
+            return LmdbReadTable(self._transaction, database, self._read_ahead, table)
+        return CheckedTable(self._transaction, database, self._read_ahead, table, self._checks)
+
     def rows_count(self, table: Table) -> int:
         """Return a table's row count, as recorded in the file."""
         return self._transaction.stat(self._databases[table])["entries"]
@@ -401,8 +488,8 @@ class LmdbReadTransaction:
         if table >= len(self._databases):
             return _MissingTable()
         if self._has_checksums is None:
-            self._has_checksums = _has_checksums(self._transaction, self._databases)
-        rows = LmdbReadTable(self._transaction, self._databases[table], self._read_ahead, table)
+            self._has_checksums = _has_checksums(self._transaction, self._databases, self._checks)
+        rows = self.stored(table)
         if not _is_encoded(table, self._keys, self._has_checksums):
             return rows
         return encoded_table(rows, table, self, self._keys, self._has_checksums)
@@ -417,6 +504,8 @@ class LmdbReadTransaction:
         trace: TracebackType | None,
     ) -> None:
         self._tables.clear()
+        if self._checks is not None:
+            self._checks.close()
         self._transaction.abort()
 
 
@@ -427,6 +516,7 @@ class LmdbWriteTransaction:
         "_has_checksums",
         "_observe_commit",
         "_tables",
+        "checks",
         "databases",
         "file",
         "keys",
@@ -434,7 +524,7 @@ class LmdbWriteTransaction:
         "transaction",
     )
 
-    def __init__(
+    def __init__(  # noqa: PLR0913 - independent of each other, by name
         self,
         transaction: lmdb.Transaction[bytes],
         databases: tuple[lmdb._Database, ...],
@@ -443,8 +533,12 @@ class LmdbWriteTransaction:
         *,
         keys: EncryptionKeys | None = None,
         observe_commit: Callable[[float], None] | None = None,
+        checks: RowChecks | None = None,
     ) -> None:
         """Wrap an LMDB write transaction. Values are encrypted with ``keys``, and error messages name ``file``."""
+        self.checks = checks
+        if checks is not None:
+            checks.open_table = self.table
         self.file = file
         self.keys = keys
         self._observe_commit = observe_commit
@@ -459,7 +553,7 @@ class LmdbWriteTransaction:
         opened = self._tables.get(table)
         if opened is None:
             if self._has_checksums is None:
-                self._has_checksums = _has_checksums(self.transaction, self.databases)
+                self._has_checksums = _has_checksums(self.transaction, self.databases, self.checks)
             opened = self._tables[table] = self._open(table, self._has_checksums)
         return opened
 
@@ -489,7 +583,10 @@ class LmdbWriteTransaction:
 
     def stored(self, table: Table) -> LmdbWriteTable:
         """Open a table for access to its raw rows, without decoding."""
-        return LmdbWriteTable(self.transaction, self.databases[table], self.read_ahead, table)
+        database = self.databases[table]
+        if self.checks is None:
+            return LmdbWriteTable(self.transaction, database, self.read_ahead, table)
+        return CheckedTable(self.transaction, database, self.read_ahead, table, self.checks)
 
     def __enter__(self) -> Self:
         return self
@@ -501,6 +598,8 @@ class LmdbWriteTransaction:
         trace: TracebackType | None,
     ) -> None:
         self._tables.clear()
+        if self.checks is not None:
+            self.checks.close()
         if error is not None:
             self.transaction.abort()
             if isinstance(error, lmdb.Error):
@@ -516,12 +615,16 @@ class LmdbWriteTransaction:
 
 
 def _has_checksums(
-    transaction: lmdb.Transaction[bytes], databases: tuple[lmdb._Database, ...]
+    transaction: lmdb.Transaction[bytes],
+    databases: tuple[lmdb._Database, ...],
+    checks: RowChecks | None,
 ) -> bool:
     """Return whether the store has checksums, as seen by ``transaction``."""
     meta = databases[_META]
     if transaction.get(CHECKSUMS_KEY, None, meta) is not None:
         return True
+    if checks is not None:
+        checks.trees.check_keys(_META, b"", END)
     check_unmarked(transaction.get(STATE_KEY, None, meta))
     return False
 

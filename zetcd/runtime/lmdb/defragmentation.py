@@ -15,8 +15,8 @@ the same mechanism to move the store):
 If a crash occurs between the two renames, ``db`` is missing and the store is rebuilt from a checkpoint and the log.
 Nothing is synced, because the log is the source of truth.
 
-Rows are copied verbatim, including their checksums, so any damage remains detectable. When checksums are being added or
-removed, the values in the plain tables are re-encoded instead.
+Rows are copied verbatim, including their checksums, so any damage remains detectable. Those of a store on disk are
+verified first. When checksums are being added or removed, the values in the plain tables are re-encoded instead.
 """
 
 from __future__ import annotations
@@ -200,59 +200,6 @@ def _space_for_copy(directory: Path) -> int:
     return space_for_copies(os.statvfs(directory.parent))
 
 
-class _MirroredTable(LmdbWriteTable):
-    """A store table that mirrors changes to the defragmented copy if the affected rows were already copied."""
-
-    __slots__ = ("_defragmentation", "_mirror", "_table")
-
-    def __init__(
-        self,
-        transaction: LmdbWriteTransaction,
-        mirror: LmdbWriteTransaction,
-        table: Table,
-        defragmentation: Defragmentation,
-    ) -> None:
-        super().__init__(
-            transaction.transaction, transaction.databases[table], transaction.read_ahead, table
-        )
-        self._mirror = mirror.stored(table)
-        self._table = table
-        self._defragmentation = defragmentation
-
-    def put(self, key: bytes, value: bytes) -> None:
-        super().put(key, value)
-        # In a plain table, the key alone determines whether a row has been copied.
-        if self._defragmentation.is_copied(self._table, (key, b"")):
-            self._try(lambda: self._mirror.put(key, value))
-
-    def append(self, key: bytes, value: bytes) -> None:
-        super().append(key, value)
-        if self._defragmentation.is_copied(self._table, (key, b"")):
-            self._try(lambda: self._mirror.put(key, value))
-
-    def add(self, key: bytes, value: bytes) -> None:
-        super().add(key, value)
-        if self._defragmentation.is_copied(self._table, (key, value)):
-            self._try(lambda: self._mirror.add(key, value))
-
-    def delete(self, key: bytes) -> bool:
-        self._try(lambda: self._mirror.delete(key))
-        return super().delete(key)
-
-    def discard(self, key: bytes, value: bytes) -> bool:
-        self._try(lambda: self._mirror.discard(key, value))
-        return super().discard(key, value)
-
-    def _try(self, change: Callable[[], object]) -> None:
-        """Apply a change to the copy. If this fails, the copy is aborted but the store is not affected."""
-        if self._defragmentation.failure:
-            return
-        try:
-            change()
-        except lmdb.Error as error:
-            self._defragmentation.fail(error)
-
-
 class _MirroredTransaction(LmdbWriteTransaction):
     """A pair of write transactions, one on the store and one on its defragmented copy."""
 
@@ -265,14 +212,34 @@ class _MirroredTransaction(LmdbWriteTransaction):
             original.read_ahead,
             original.file,
             keys=original.keys,
+            checks=original.checks,
         )
         self._defragmentation = defragmentation
         self._mirror = defragmentation.copy.write()
 
     def stored(self, table: Table) -> LmdbWriteTable:
-        if not self._defragmentation.covers(table) or self._defragmentation.converts(table):
-            return super().stored(table)
-        return _MirroredTable(self, self._mirror, table, self._defragmentation)
+        rows = super().stored(table)
+        if self._defragmentation.covers(table) and not self._defragmentation.converts(table):
+            rows.mirror = partial(self._mirror_row, table, self._mirror.stored(table))
+        return rows
+
+    def _mirror_row(
+        self, table: Table, copy: LmdbWriteTable, key: bytes, value: bytes | None, is_removed: bool
+    ) -> None:
+        """Apply a change to the copy if it has the row. If this fails, the copy is aborted but the store is not."""
+        running = self._defragmentation
+        if running.failure:
+            return
+        try:
+            if value is None:
+                copy.delete(key)
+            elif is_removed:
+                copy.discard(key, value)
+            # In a plain table, the key alone determines whether a row has been copied.
+            elif running.is_copied(table, (key, value if table in MULTI_VALUE_TABLES else b"")):
+                copy.put(key, value)
+        except lmdb.Error as error:
+            running.fail(error)
 
     def _open(self, table: Table, has_checksums: bool) -> WriteTable:
         if not self._defragmentation.converts(table):
@@ -476,7 +443,11 @@ class DefragmentableStore:
         """Reopen the store after its backend was closed."""
         self.placement.prepare_opening()
         self._backend = LmdbBackend(
-            self._directory, map_bytes=self._map_bytes, keys=self._backend.keys, has_values=False
+            self._directory,
+            map_bytes=self._map_bytes,
+            keys=self._backend.keys,
+            has_values=False,
+            is_on_disk=self._backend.is_on_disk,
         )
         if self._observe_commit is not None:
             self._backend.observe_commits(self._observe_commit)

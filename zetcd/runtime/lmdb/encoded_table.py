@@ -158,6 +158,7 @@ class EncodedTable:
         return damage(reason)
 
     def put(self, key: bytes, value: bytes) -> None:
+        self._verify_place(key)
         self._put(key, value)
         if self.mirror is not None and self._is_listed(key):
             self.mirror(key, value)
@@ -168,6 +169,7 @@ class EncodedTable:
             self.mirror(key, value)
 
     def delete(self, key: bytes) -> bool:
+        self._verify_place(key)
         if self.mirror is not None:
             self.mirror(key, None)
         return self._delete(key)
@@ -259,6 +261,11 @@ class EncodedTable:
     @property
     def _writable(self) -> LmdbWriteTable:
         return cast(LmdbWriteTable, self._rows)
+
+    def _verify_place(self, key: bytes) -> None:
+        """On disk, verify that a key which is about to change is not merely hidden by a damaged row."""
+        if self._rows.is_checked and self._has_checksums and self._rows.get(key) is None:
+            self._verify_rows(self._rows.neighbours(key))
 
     def _encode_value(self, key: bytes, content: bytes) -> bytes:
         if self._keys is not None:

@@ -1,4 +1,4 @@
-"""Parses an LMDB file directly to count its free pages and to find a transaction's meta page.
+"""Parses an LMDB file directly to read its free list and to find a transaction's meta page.
 
 LMDB stores its free list in a separate B+tree. Each key is the id of the transaction that freed the pages, and each
 value is a count followed by the page numbers. This module reads the tree directly from the file while an open read
@@ -18,6 +18,7 @@ from __future__ import annotations
 import os
 import struct
 import sys
+from collections.abc import Iterator
 from typing import Final
 
 from zetcd.runtime.lmdb.failures import damage
@@ -26,7 +27,8 @@ _PAGE_HEADER_BYTES: Final = 16
 _NODE_HEADER: Final = struct.Struct("<HHHH")
 _WORD: Final = struct.Struct("<Q")
 _MAGIC: Final = 0xBEEFC0DE
-_NO_PAGE: Final = 2**64 - 1
+#: The root of an empty tree.
+NO_PAGE: Final = 2**64 - 1
 _BRANCH_PAGE: Final = 0x01
 _LEAF_PAGE: Final = 0x02
 #: The node flag indicating that the node's data is an overflow page number.
@@ -35,6 +37,23 @@ _FREE_ROOT_OFFSET: Final = _PAGE_HEADER_BYTES + 24 + 40
 _TRANSACTION_OFFSET: Final = _PAGE_HEADER_BYTES + 24 + 48 + 48 + 8
 #: The maximum tree depth. Even a tree with 2**64 pages would not be this deep.
 _DEPTH_MAX: Final = 32
+#: The number of pages that `recently_freed` returns at most. Readers call it again after every commit.
+_RECENTLY_FREED_MAX: Final = 256
+
+#: The offset in a meta page of the main tree, which lists the tables.
+MAIN_TREE_OFFSET: Final = _PAGE_HEADER_BYTES + 24 + 48
+#: ``unpack_tree(content, offset)`` returns a tree's size of fixed values, its flags, its depth and its root.
+unpack_tree = struct.Struct("<IHH32xQ").unpack_from
+
+
+def read_page(descriptor: int, number: int, page_bytes: int) -> bytes:
+    """Return a page of the file."""
+    return _read(descriptor, page_bytes, number * page_bytes)
+
+
+def current_meta(descriptor: int, transaction_id: int, page_bytes: int) -> bytes:
+    """Return the start of the meta page that LMDB uses for a transaction, unless it has been overwritten since."""
+    return _read(descriptor, _TRANSACTION_OFFSET + _WORD.size, (transaction_id & 1) * page_bytes)
 
 
 def find_meta(descriptor: int, transaction_id: int, page_bytes: int) -> bytes | None:
@@ -45,12 +64,16 @@ def find_meta(descriptor: int, transaction_id: int, page_bytes: int) -> bytes | 
     """
     for page_number in (0, 1):
         meta = _read(descriptor, page_bytes, page_number * page_bytes)
-        (meta_transaction,) = _WORD.unpack_from(meta, _TRANSACTION_OFFSET)
         if int.from_bytes(meta[16:20], "little") != _MAGIC:
             raise damage(f"page {page_number} is not a meta page")
-        if meta_transaction == transaction_id:
+        if transaction_of(meta) == transaction_id:
             return meta
     return None
+
+
+def transaction_of(meta: bytes) -> int:
+    """Return the id of the transaction that wrote ``meta``."""
+    return int(_WORD.unpack_from(meta, _TRANSACTION_OFFSET)[0])
 
 
 def last_page(meta: bytes) -> int:
@@ -78,11 +101,17 @@ def free_pages(descriptor: int, transaction_id: int, page_bytes: int) -> int:
     meta = find_meta(descriptor, transaction_id, page_bytes)
     if meta is None:
         return 0
-    (root,) = _WORD.unpack_from(meta, _FREE_ROOT_OFFSET)
-    try:
-        return _count(descriptor, root, page_bytes, _DEPTH_MAX)
-    except struct.error:
-        raise damage("a node in the free page tree extends beyond its page") from None
+    return sum([count for count, _ in _free_lists(descriptor, meta, page_bytes, 0)])
+
+
+def recently_freed(descriptor: int, meta: bytes, page_bytes: int) -> frozenset[int]:
+    """Return the pages that were freed last, and are still free in the state that ``meta`` describes."""
+    numbers = b""
+    for _, listed in _free_lists(descriptor, meta, page_bytes, _RECENTLY_FREED_MAX):
+        numbers += listed
+        if len(numbers) >= _RECENTLY_FREED_MAX * _WORD.size:
+            break
+    return frozenset(memoryview(numbers).cast("Q")[:_RECENTLY_FREED_MAX])
 
 
 def _read(descriptor: int, size: int, offset: int) -> bytes:
@@ -92,31 +121,45 @@ def _read(descriptor: int, size: int, offset: int) -> bytes:
     return content
 
 
-def _count(descriptor: int, page_number: int, page_bytes: int, depth: int) -> int:
-    """Return the number of free pages that are listed in a subtree."""
-    if page_number == _NO_PAGE:
-        return 0
-    if not depth:
-        raise damage("the free page tree contains a cycle")
-    page = _read(descriptor, page_bytes, page_number * page_bytes)
-    flags, lower = struct.unpack_from("<HH", page, 10)
-    if not flags & (_BRANCH_PAGE | _LEAF_PAGE):
-        raise damage(f"page {page_number} is neither a branch nor a leaf")
-    total = 0
-    for position in range(_PAGE_HEADER_BYTES, lower, 2):
-        (offset,) = struct.unpack_from("<H", page, position)
-        low, high, node_flags, key_bytes = _NODE_HEADER.unpack_from(page, offset)
-        data = offset + _NODE_HEADER.size + key_bytes
-        if flags & _BRANCH_PAGE:
-            # In a branch node, the flags field contains the high bits of the child's page number.
-            child = low | high << 16 | node_flags << 32
-            total += _count(descriptor, child, page_bytes, depth - 1)
+def _free_lists(
+    descriptor: int, meta: bytes, page_bytes: int, numbers_max: int
+) -> Iterator[tuple[int, bytes]]:
+    """Yield the length of each list of free pages and up to ``numbers_max`` of its page numbers, newest list first."""
+    pending: list[tuple[int, int]] = [(_WORD.unpack_from(meta, _FREE_ROOT_OFFSET)[0], _DEPTH_MAX)]
+    while pending:
+        page_number, depth = pending.pop()
+        if page_number == NO_PAGE:
             continue
-        (word,) = _WORD.unpack_from(page, data)
-        if node_flags & _BIG_DATA:
-            big = _read(descriptor, 8, word * page_bytes + _PAGE_HEADER_BYTES)
-            (word,) = _WORD.unpack(big)
-        if (word + 1) * _WORD.size > low | high << 16:
-            raise damage(f"a list of {word} free pages does not fit in its node")
-        total += word
-    return total
+        if not depth:
+            raise damage("the free page tree contains a cycle")
+        page = read_page(descriptor, page_number, page_bytes)
+        flags, lower = struct.unpack_from("<HH", page, 10)
+        if not flags & (_BRANCH_PAGE | _LEAF_PAGE):
+            raise damage(f"page {page_number} is neither a branch nor a leaf")
+        offsets = memoryview(page)[_PAGE_HEADER_BYTES : lower & ~1].cast("H").tolist()
+        try:
+            if flags & _BRANCH_PAGE:
+                for offset in offsets:
+                    # In a branch node, the flags field contains the high bits of the child's page number.
+                    low, high, top, _ = _NODE_HEADER.unpack_from(page, offset)
+                    pending.append((low | high << 16 | top << 32, depth - 1))
+            else:
+                for offset in reversed(offsets):
+                    yield _free_list(descriptor, page, offset, numbers_max)
+        except struct.error:
+            raise damage("a node in the free page tree extends beyond its page") from None
+
+
+def _free_list(descriptor: int, page: bytes, offset: int, numbers_max: int) -> tuple[int, bytes]:
+    low, high, node_flags, key_bytes = _NODE_HEADER.unpack_from(page, offset)
+    data, size = offset + _NODE_HEADER.size + key_bytes, low | high << 16
+    wanted = min(size, (numbers_max + 1) * _WORD.size)
+    if node_flags & _BIG_DATA:
+        first = _WORD.unpack_from(page, data)[0] * len(page) + _PAGE_HEADER_BYTES
+        content = _read(descriptor, wanted, first)
+    else:
+        content = page[data : data + wanted]
+    count: int = _WORD.unpack_from(content)[0]
+    if (count + 1) * _WORD.size > size or len(content) < wanted:
+        raise damage(f"a list of {count} free pages does not fit in its node")
+    return count, content[_WORD.size : (count + 1) * _WORD.size]

@@ -212,11 +212,14 @@ class MemoryPlacement(Placement):
         held = self.held_bytes()
         return self.budget(held).fits_copy(max(copy_bytes, STORE_BYTES_MIN), held)
 
-    def choose_location(self, rebuilt_bytes: Callable[[], int]) -> None:
+    def choose_location(
+        self, rebuilt_bytes: Callable[[], int], verify: Callable[[Path], None]
+    ) -> None:
         """Before the apply actor opens the store, move the store to memory if it fits, or to disk if not.
 
         Args:
             rebuilt_bytes: A function that returns the size that the store would have after being rebuilt.
+            verify: A function that raises an error if a store's file is damaged.
 
         Raises:
             lmdb.CorruptedError: the saved file is damaged.
@@ -236,7 +239,7 @@ class MemoryPlacement(Placement):
         if home == places.memory and not fits:
             places.save()
         elif home == places.disk and fits:
-            self._load(is_usable=is_usable)
+            self._load(verify, is_usable=is_usable)
         if places.is_in_memory():
             places.clear_disk()
         else:
@@ -244,9 +247,9 @@ class MemoryPlacement(Placement):
             if not is_usable:
                 places.clear_memory()
 
-    def _load(self, *, is_usable: bool) -> None:
+    def _load(self, verify: Callable[[Path], None], *, is_usable: bool) -> None:
         try:
-            self.directories.load(is_usable=is_usable)
+            self.directories.load(verify, is_usable=is_usable)
         except OSError as error:
             if error.errno not in (errno.ENOSPC, errno.EDQUOT):
                 raise

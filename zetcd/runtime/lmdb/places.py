@@ -21,7 +21,7 @@ from __future__ import annotations
 
 import os
 import shutil
-from collections.abc import Iterator
+from collections.abc import Callable, Iterator
 from contextlib import contextmanager, suppress
 from pathlib import Path
 from typing import Final, NamedTuple
@@ -127,8 +127,10 @@ class StoreDirectories(NamedTuple):
 
     # --- moving the store (only while it has no writer) ---------------------------------------------
 
-    def load(self, *, is_usable: bool) -> None:
+    def load(self, verify: Callable[[Path], None], *, is_usable: bool) -> None:
         """Move the store into memory. If the store must be rebuilt, move only its marker.
+
+        ``verify`` is called with the copy of a file that has no checksum, such as one that was in use on disk.
 
         Raises:
             lmdb.CorruptedError: the on-disk store file is damaged. It is left in place.
@@ -138,7 +140,8 @@ class StoreDirectories(NamedTuple):
         try:
             reserve_lock(draft)
             if is_usable:
-                load_file(self.disk / TABLES_NAME, draft / TABLES_NAME)
+                if not load_file(self.disk / TABLES_NAME, draft / TABLES_NAME):
+                    verify(draft / TABLES_NAME)
                 lmdb_trust.mark_open(draft)
             else:
                 lmdb_trust.require_checkpoint(draft, lmdb_trust.required_index(self.disk))

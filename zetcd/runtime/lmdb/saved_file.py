@@ -63,8 +63,8 @@ def save_file(source: Path, target: Path) -> None:
     OSFileSystem().sync_directory(str(target.parent))
 
 
-def load_file(source: Path, target: Path) -> None:
-    """Copy a store into memory. The store must have no writer.
+def load_file(source: Path, target: Path) -> bool:
+    """Copy a store into memory, and return whether a checksum has confirmed the copy. It must have no writer.
 
     Raises:
         lmdb.CorruptedError: the file does not match its saved checksum or has a bad sector.
@@ -79,6 +79,8 @@ def load_file(source: Path, target: Path) -> None:
             raise damage(
                 f"{source} does not match the checksum that was recorded when it was saved"
             )
+        return holds
+    return False
 
 
 def _copy(source: Path, writer: BinaryIO) -> int:

@@ -2,13 +2,13 @@
 
 A misplaced page makes keys unreachable, and LMDB does not detect this. However, searching from the root for a key on
 such a page leads to a different position in the tree. `LmdbReadTable.neighbours` and `first_items` rely on this to
-detect the damage.
+detect the damage. `zetcd.runtime.lmdb.checked_table` adds the checks for a store on disk.
 """
 
 from __future__ import annotations
 
 from bisect import bisect_left
-from collections.abc import Iterator, Sequence
+from collections.abc import Callable, Iterator, Sequence
 from itertools import islice
 from typing import Final
 
@@ -49,6 +49,11 @@ class LmdbReadTable:
         self.database = database
         self._cursor = transaction.cursor(database)
 
+    @property
+    def is_checked(self) -> bool:
+        """Whether every operation is verified, because the pages can come from a disk at any time."""
+        return False
+
     def get(self, key: bytes) -> bytes | None:
         value = self._cursor.get(key)
         if value is None and self._table is _INDEX:
@@ -65,6 +70,8 @@ class LmdbReadTable:
         after = cursor.item() if cursor.set_range(key) else None
         before = cursor.item() if (cursor.prev_nodup() if after else cursor.last()) else None
         rows = [row for row in (before, after) if row is not None]
+        if (before is not None and before[0] >= key) or (after is not None and after[0] < key):
+            raise damage(_MISPLACED)
         if any(self._is_foreign(key, value) for key, value in rows):
             raise damage(_MISPLACED)
         self._check_adjacent(before[0] if before else b"", after[0] if after else b"")
@@ -144,11 +151,18 @@ class LmdbReadTable:
     def first_items(
         self, start: bytes, stop: bytes | None, keys_max: int
     ) -> list[tuple[bytes, bytes]]:
+        items, count = self._items_from(start, stop, keys_max)
+        return items if count == len(items) else items[:count]
+
+    def _items_from(
+        self, start: bytes, stop: bytes | None, keys_max: int
+    ) -> tuple[list[Pair], int]:
+        """Return the first ``keys_max`` pairs from ``start`` on, and how many of them are before ``stop``."""
         # Use a new cursor, because the old one may be on a misplaced page that also contains this key.
         self._cursor = self.transaction.cursor(self.database)
         self.neighbours(start)
         if not self._cursor.set_range(start):
-            return []
+            return [], 0
         items = list(islice(self._cursor.iternext_nodup(True, True), keys_max))
         if sorted(items) != items:
             raise damage(_MISPLACED)
@@ -157,7 +171,7 @@ class LmdbReadTable:
         last = min(count, len(items) - 1)
         if last > 0 and self._key_before(items[last][0], last) != items[0][0]:
             raise damage(_MISPLACED)
-        return items if count == len(items) else items[:count]
+        return items, count
 
     def _key_before(self, key: bytes, steps: int) -> bytes | None:
         """Search for ``key`` from the root, and return the key that is ``steps`` positions before it."""
@@ -206,12 +220,18 @@ class LmdbReadTable:
         self, first: tuple[bytes, bytes], stop: bytes | None, pairs_max: int
     ) -> list[tuple[bytes, bytes]]:
         cursor = self._cursor
-        key, value = first
-        if not (cursor.set_range_dup(key, value or b"\0") or cursor.set_range(key + b"\0")):
+        if not self._move_to(first):
             return []
         self._read_ahead.record_read(pairs_max)
         pairs = list(islice(cursor.iternext(True, True), pairs_max))
         return pairs if stop is None else pairs[: bisect_left(pairs, (stop, b""))]
+
+    def _move_to(self, pair: Pair) -> bool:
+        """Move to the first pair at or after ``pair``, and return whether there is one."""
+        key, value = pair
+        if key and self._cursor.set_range_dup(key, value or b"\0"):
+            return True
+        return self._cursor.set_range(key + b"\0")
 
     def count(self) -> int:
         return self.transaction.stat(self.database)["entries"]
@@ -226,26 +246,47 @@ class LmdbReadTable:
 class LmdbWriteTable(LmdbReadTable):
     """A table opened in a write transaction."""
 
-    __slots__ = ()
+    __slots__ = ("mirror",)
+
+    def __init__(
+        self,
+        transaction: lmdb.Transaction[bytes],
+        database: lmdb._Database,
+        read_ahead: ReadAhead,
+        table: Table,
+    ) -> None:
+        super().__init__(transaction, database, read_ahead, table)
+        #: A callback that receives the key and value of each change, and whether it is a removal. The value is None if
+        #: the whole key is removed.
+        self.mirror: Callable[[bytes, bytes | None, bool], None] | None = None
+
+    def _changed(self, key: bytes, value: bytes | None, *, is_removed: bool) -> None:
+        if self.mirror is not None:
+            self.mirror(key, value, is_removed)
 
     def put(self, key: bytes, value: bytes) -> None:
         self._cursor.put(key, value)
+        self._changed(key, value, is_removed=False)
 
     def append(self, key: bytes, value: bytes) -> None:
         # The positional arguments are dupdata, overwrite and append. If they were passed by keyword, argument parsing
         # would take a quarter of the call time.
         if not self._cursor.put(key, value, True, True, True):
             raise damage("a table already contains a key that sorts after the key being appended")
+        self._changed(key, value, is_removed=False)
 
     def add(self, key: bytes, value: bytes) -> None:
         self._cursor.put(key, value)
+        self._changed(key, value, is_removed=False)
 
     def delete(self, key: bytes) -> bool:
+        self._changed(key, None, is_removed=True)
         if not self._cursor.set_key(key):
             return False
         return self._cursor.delete(True)
 
     def discard(self, key: bytes, value: bytes) -> bool:
+        self._changed(key, value, is_removed=True)
         return self._cursor.set_key_dup(key, value) and self._cursor.delete()
 
 

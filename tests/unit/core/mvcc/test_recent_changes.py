@@ -7,8 +7,7 @@ import pytest
 from tests.unit.core.apply.machine import Machine
 from zetcd.core.mvcc.backend import Table
 from zetcd.core.mvcc.lease_key import pack_lease
-from zetcd.core.mvcc.recent_changes import CACHED_MAX, RecentChanges
-from zetcd.core.mvcc.revision import ENTRY_BYTES, ENTRY_FLAGS
+from zetcd.core.mvcc.recent_changes import CACHED_MAX
 from zetcd.messages.kv import (
     CompactionRequest,
     DeleteRangeRequest,
@@ -45,31 +44,6 @@ def test_a_lost_change_of_a_key_is_damage(history, asked):
     undo(machine, Table.INDEX, b"k")
     with pytest.raises(AssertionError, match="change is missing from the index"):
         machine.ask(asked)
-
-
-@pytest.mark.parametrize(
-    ("asked", "checked_bytes"),
-    [
-        (PutRequest(b"k"), ENTRY_BYTES),
-        (DeleteRangeRequest(b"k"), ENTRY_BYTES),
-        (DeleteRangeRequest(b"a", b"z"), ENTRY_FLAGS),
-    ],
-)
-def test_on_disk_no_write_uses_an_entry_with_a_flipped_bit(asked, checked_bytes):
-    for position in range(checked_bytes):
-        machine = Machine()
-        machine.ask(PutRequest(b"k"), PutRequest(b"other"))
-        machine.applier.recent_changes = RecentChanges()
-        machine.applier.recent_changes.verifies_others = True
-        machine.ask(PutRequest(b"other"))
-        with machine.backend.write() as transaction:
-            index = transaction.table(Table.INDEX)
-            entry = bytearray(index.get(b"k"))
-            index.discard(b"k", bytes(entry))
-            entry[position] ^= 1
-            index.add(b"k", bytes(entry))
-        with pytest.raises(AssertionError, match="index entry"):
-            machine.ask(asked)
 
 
 @pytest.mark.parametrize("keys", [1, 3])

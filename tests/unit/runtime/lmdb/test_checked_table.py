@@ -1,0 +1,176 @@
+"""Tests that a store on disk reports a flipped bit instead of answering wrongly, and reports nothing else."""
+
+from __future__ import annotations
+
+import random
+from contextlib import closing
+
+import lmdb
+import pytest
+
+from tests.unit.core.apply.machine import Machine
+from tests.unit.runtime.lmdb.bit_flips import (
+    ALL,
+    MAP_BYTES,
+    PAGE,
+    REPORTED,
+    Trial,
+    open_store,
+    run,
+    settle,
+)
+from tests.unit.runtime.lmdb.stores import contents, using
+from zetcd.core.mvcc.backend import Table
+from zetcd.core.mvcc.range import execute_range
+from zetcd.core.mvcc.view import View
+from zetcd.messages.kv import CompactionRequest, DeleteRangeRequest, PutRequest, RangeRequest
+from zetcd.messages.lease import LeaseGrantRequest, LeaseRevokeRequest
+from zetcd.runtime.lmdb.backend import LmdbBackend
+from zetcd.runtime.lmdb.defragmentation import DefragmentableStore
+from zetcd.runtime.lmdb.member_store import verify_file
+from zetcd.runtime.lmdb.pages import MAIN_TREE_OFFSET, transaction_of, unpack_tree
+
+
+@pytest.fixture(scope="module")
+def trial(tmp_path_factory):
+    return Trial(tmp_path_factory.mktemp("flips"))
+
+
+@pytest.mark.parametrize("is_aimed", [False, True], ids=["anywhere", "in-headers"])
+def test_no_flipped_bit_gives_a_wrong_answer(trial, is_aimed):
+    offsets = trial.headers() if is_aimed else range(len(trial.content))
+    outcomes, failures = run(trial, range(24), offsets)
+    assert failures == []
+    assert outcomes[REPORTED] > 0
+
+
+@pytest.fixture
+def machine(tmp_path):
+    with closing(open_store(tmp_path)) as backend:
+        with backend.write() as transaction:
+            transaction.convert(has_checksums=True)
+        yield Machine(backend)
+
+
+def change_pages(path, change):
+    """Replace each page of the file with ``change(page)``."""
+    content = path.read_bytes()
+    with path.open("r+b") as file:
+        for at in range(0, len(content), PAGE):
+            file.write(change(content[at : at + PAGE]))
+
+
+def read(backend, request):
+    with backend.read() as transaction:
+        return execute_range(View(transaction), request)
+
+
+def without_last_index_row(page):
+    if page[10] != 2 or b"other" not in page or b"value" in page:
+        return page
+    return page[:12] + bytes([page[12] - 2]) + page[13:]
+
+
+@pytest.mark.parametrize(
+    "change",
+    [
+        lambda page: page if b"value" in page else page.replace(b"other", b"othes"),
+        without_last_index_row,
+    ],
+    ids=["renamed", "cut-off"],
+)
+def test_a_hidden_key_is_neither_absent_nor_created_again(machine, tmp_path, change):
+    machine.ask(PutRequest(b"key", b"value"), PutRequest(b"other", b"value"))
+    assert read(machine.backend, RangeRequest(*ALL)).count == 2
+    machine.restart()
+    change_pages(tmp_path / "data.mdb", change)
+    for request in (
+        RangeRequest(b"other"),
+        RangeRequest(*ALL, keys_only=True),
+        RangeRequest(b"a", b"othes", count_only=True),
+    ):
+        with pytest.raises(lmdb.CorruptedError):
+            read(machine.backend, request)
+    with pytest.raises(lmdb.CorruptedError):
+        machine.ask(PutRequest(b"other"))
+    store = DefragmentableStore(machine.backend, tmp_path, MAP_BYTES)
+    store.begin_defragmentation()
+    with closing(store), pytest.raises(lmdb.CorruptedError):
+        [store.defragment_step() for _ in Table]
+    with pytest.raises(lmdb.CorruptedError):
+        verify_file(tmp_path / "data.mdb", None)
+
+
+def test_a_page_number_that_leads_to_an_outdated_copy_is_damage(machine, tmp_path):
+    machine.ask(PutRequest(b"key", b"old"))
+    machine.ask(PutRequest(b"key", b"new"))
+    with (tmp_path / "data.mdb").open("r+b") as file:
+        old, new = sorted((file.read(PAGE), file.read(PAGE)), key=transaction_of)
+        assert unpack_tree(old, MAIN_TREE_OFFSET)[3] != unpack_tree(new, MAIN_TREE_OFFSET)[3]
+        file.seek(transaction_of(new) % 2 * PAGE + MAIN_TREE_OFFSET)
+        file.write(old[MAIN_TREE_OFFSET : MAIN_TREE_OFFSET + 48])
+    with pytest.raises(lmdb.CorruptedError, match="not in use"):
+        read(machine.backend, RangeRequest(b"key"))
+
+
+def random_request(draw, revision):
+    key = b"%0*d" % (draw.choice((3, 3, 4, 200, 480)), int(draw.paretovariate(0.25)) % 700)
+    lease, kind = draw.randrange(4), draw.random()
+    if kind < 0.9:
+        return PutRequest(key, draw.randbytes(draw.choice((0, 9, 90, 90, 5_000))), lease)
+    if kind < 0.95:
+        return DeleteRangeRequest(key, draw.choice((b"", b"", key[:-1] + b"9")))
+    if kind < 0.98:
+        return RangeRequest(key, b"\0", limit=3, revision=draw.randrange(revision))
+    if kind < 0.996:
+        return LeaseGrantRequest(60, lease + 1)
+    return LeaseRevokeRequest(lease) if kind < 0.998 else CompactionRequest(revision - 20)
+
+
+@pytest.mark.parametrize("seed", range(2))
+def test_an_intact_store_passes_while_its_pages_split_and_merge(tmp_path, seed):
+    draw, directory, keys = random.Random(seed), tmp_path / "db", using() if seed % 2 else None
+    directory.mkdir()
+    backend = LmdbBackend(directory, map_bytes=MAP_BYTES, keys=keys, is_on_disk=lambda: True)
+    with closing(DefragmentableStore(backend, directory, MAP_BYTES)) as store:
+        with store.write() as transaction:
+            transaction.convert(has_checksums=True)
+        machine, model = Machine(store), Machine()
+        for turn in range(60):
+            revision = model.applier.state.current_revision
+            requests = [random_request(draw, revision) for _ in range(draw.choice((1, 10, 200)))]
+            assert machine.ask(*requests) == model.ask(*requests)
+            settle(machine)
+            settle(model)
+            if store.is_defragmenting:
+                assert not store.defragment_step(500)
+            elif turn % 25 == 20:
+                store.begin_defragmentation()
+        assert contents(store) == contents(model.backend)
+    verify_file(directory / "data.mdb", keys)
+
+
+@pytest.mark.parametrize("is_encrypted", [False, True])
+def test_a_list_of_keys_reads_only_the_start_of_most_large_values(tmp_path, is_encrypted):
+    value, path = random.Random(1).randbytes(600_000), tmp_path / "data.mdb"
+    with closing(
+        LmdbBackend(tmp_path, map_bytes=MAP_BYTES, keys=using() if is_encrypted else None)
+    ) as backend:
+        with backend.write() as transaction:
+            transaction.convert(has_checksums=True)
+        Machine(backend).ask(*[PutRequest(b"large/%d" % number, value) for number in range(6)])
+    # This damages the middle of the last value, which only a read of all of it can notice.
+    content = bytearray(path.read_bytes())
+    content[-300_000] ^= 1
+    path.write_bytes(content)
+    with closing(
+        LmdbBackend(tmp_path, map_bytes=MAP_BYTES, keys=backend.keys, is_on_disk=lambda: True)
+    ) as backend:
+        assert len(read(backend, RangeRequest(*ALL, keys_only=True)).kvs) == 6
+        with pytest.raises(lmdb.CorruptedError):
+            read(backend, RangeRequest(b"large/5"))
+        change_pages(
+            path, lambda page: page.replace(b"large/5", b"large/7") if b"large/4" in page else page
+        )
+        with pytest.raises(lmdb.CorruptedError):
+            read(backend, RangeRequest(*ALL, keys_only=True))
