@@ -48,6 +48,16 @@ HISTORIES: Final = (
         NamedTests(("tests/unit/offline/test_lone_member.py",), "takes a person's command"),
     ),
     Mutant(
+        "a recovery renews old leases",
+        "a client keeps renewing the lease of a lock that was lost, while another client holds the lock",
+        (
+            Edit(
+                "zetcd/core/apply/recovery.py", "is_inherited = 0, True", "is_inherited = 0, False"
+            ),
+        ),
+        NamedTests(("tests/unit/core/apply/test_recovery.py",), "takes a person's command"),
+    ),
+    Mutant(
         "old members commit behind a removal",
         "a write is acknowledged that one of the two remaining members lacks, and that one leads alone",
         _OLD_MEMBERS_COMMIT,

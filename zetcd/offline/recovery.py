@@ -44,12 +44,7 @@ class Outcome(NamedTuple):
         effect = "the history is compacted, so watchers list their keys again"
         notes = [f"the revision rises from {self.revision} to {start} and {effect}"]
         if self.has_ended_leases:
-            keys = (
-                "1 leased key" if self.expiring_keys == 1 else f"{self.expiring_keys} leased keys"
-            )
-            notes.append(
-                f"leases from before the recovery cannot be renewed, so {keys} will expire"
-            )
+            notes.append(_lease_note(self.expiring_keys))
         if can_repeat:
             notes.append(
                 "for a planned move, which loses no write, restore every member with --bump-revision 0 instead. "
@@ -61,6 +56,16 @@ class Outcome(NamedTuple):
                 "again, pass the highest revision that the cluster has reached by then as --above-revision"
             )
         return notes
+
+
+def _lease_note(keys: int) -> str:
+    ended = "leases from before the recovery cannot be renewed"
+    if not keys:
+        return ended
+    return (
+        f"{ended}, so {keys} leased key{'s' * (keys > 1)} will expire. To keep a key, write it again within its TTL, "
+        "with a new lease or none"
+    )
 
 
 def has_leases(transaction: ReadTransaction) -> bool:

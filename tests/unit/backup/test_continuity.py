@@ -40,7 +40,9 @@ from zetcd.backup.verify import verify
 from zetcd.errors import DataDirMismatch, ExitCode
 from zetcd.messages.kv import PutRequest
 from zetcd.messages.raft import HistoryOrigin
+from zetcd.offline.check.log_check import read_log
 from zetcd.runtime.files.archive_hold import read_hold, read_summary
+from zetcd.runtime.files.durable import OSFileSystem
 from zetcd.runtime.lmdb.checkpoint import describe_tables
 
 
@@ -86,6 +88,21 @@ def test_a_restore_does_not_choose_a_history_that_began_empty_after_another(tmp_
     assert (done.exit_code, "is unknown" in done.stderr) == (0, False)
     (checkpoint,) = (tmp_path / "new").rglob("*.checkpoint")
     assert describe_tables(str(checkpoint), map_bytes=1 << 30).revision == 3 + 2 * 20
+
+
+@pytest.mark.parametrize("now", [0, 1_800_000_000])
+def test_a_restore_leaves_the_revision_to_the_first_leader(tmp_path, history, monkeypatch, now):
+    history.add_entries(5)
+    archive(history, archive_of(tmp_path / "archive"))
+    monkeypatch.setattr("time.time", lambda: now)
+    data = tmp_path / "new"
+    done = run(
+        "restore", "--from", tmp_path / "archive", "--data-dir", data, "--above-revision=900"
+    )
+    assert (done.exit_code, "--above-revision" in done.stderr) == (0, not now)
+    with closing(read_log(OSFileSystem(), str(data / "wal"))) as log:
+        identity = log.index.log_identity
+    assert (identity.restored_revision, identity.recovers_above) == (history.revision + 10**9, 900)
 
 
 def test_a_restore_says_when_it_does_not_know_what_to_pass(
