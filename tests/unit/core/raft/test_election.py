@@ -32,6 +32,19 @@ from zetcd.messages.raft import (
 )
 
 
+@pytest.mark.parametrize(("terms", "data"), [((), b"bump"), ((2,), b"")])
+def test_only_a_log_without_a_leaders_entry_gets_the_first_entry(terms, data) -> None:
+    start = start_of(*terms, term=3, voters=(1,), snapshot=(2, 1))
+    node = node_of(start, first_entry=b"bump")
+    node.campaign()
+    written = []
+    while node.has_ready():
+        ready = node.ready()
+        written += ready.append.entries if ready.append else ()
+        absorb(node, ready)
+    assert [each.data for each in written] == [data]
+
+
 def test_vote_requests_follow_the_write() -> None:
     """Vote requests are sent only after the term and the vote have been persisted."""
     node = node_of(start_of(1, 1))
