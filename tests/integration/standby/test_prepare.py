@@ -166,7 +166,7 @@ def test_an_etcd_with_raised_limits_a_crl_and_peer_certificates_moves(tmp_path):
 
 def a_dropped_setting_is_refused(file, cutover):
     text = file.read_text()
-    keys = ("max-txn-ops", "max-request-bytes", "client-crl-file", "native-processes")
+    keys = ("max-txn-ops", "max-request-bytes", "client-crl-file")
     file.write_text(re.sub(rf"(?m)^({'|'.join(keys)}) .*", "", text))
     code, said = typed(*ZETCD, *cutover)
     file.write_text(text)
