@@ -130,7 +130,7 @@ def _paths(config_file: Path | None, data_dir: Path | None) -> MemberPaths:
     if data_dir is not None:
         return MemberPaths.of_data_dir(data_dir)
     try:
-        config = load_config(config_file)
+        config = load_config(config_file, checks_place=True)
         if config.encryption_key_file:
             os.environ[KEY_FILE_VARIABLE] = config.encryption_key_file
         return MemberPaths.of_config(config)

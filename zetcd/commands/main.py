@@ -216,7 +216,11 @@ def _load(file: Path | None, settings: dict[str, str]) -> Config:
     from zetcd.config import config_from_table, load_config  # noqa: PLC0415
 
     try:
-        return load_config(file) if file is not None else config_from_table(settings)
+        return (
+            load_config(file, checks_place=True)
+            if file is not None
+            else config_from_table(settings)
+        )
     except ConfigError as error:
         _refuse(error)
 

@@ -97,10 +97,14 @@ def status_command(
     sys.exit(checked or code)
 
 
-def _query(config: Config) -> NodeReply:
+def _query(config: Config, file: Path | None = None) -> NodeReply:
     reply = query_status(config)
     if reply.status is not None:
         return reply
+    try:
+        load_config(file, checks_place=True)
+    except ConfigError as error:
+        return reply._replace(reason=". ".join(map(str, error.problems)))
     return reply._replace(reason=". ".join((reply.reason, *full_disks(config))))
 
 
@@ -111,7 +115,7 @@ def _replies(file: Path | None, data_dir: str | None, directory: Path | None) ->
         except FileNotFoundError as error:
             raise click.UsageError(str(error)) from error
     if file is not None:
-        return [_query(load_config(file))]
+        return [_query(load_config(file), file)]
     if data_dir is not None:
         return [_query(config_from_table({"data-dir": data_dir}))]
     return query_default_nodes(_DEFAULT_CONFIG)
@@ -124,7 +128,7 @@ def query_default_nodes(usual_config: Path) -> list[NodeReply]:
         return [_query(default)]
     try:
         usual_config.open("rb").close()
-        return [_query(load_config(usual_config))]
+        return [_query(load_config(usual_config), usual_config)]
     except FileNotFoundError:
         reason = f"no node is running on this machine, and {usual_config} does not exist"
         unfound = NodeReply(default.name, None, f"{query_status(default).reason}; {reason}")

@@ -10,6 +10,7 @@ import errno
 import hashlib
 import os
 import re
+import shlex
 import socket
 import stat
 import tempfile
@@ -94,8 +95,10 @@ def _keys_of(kind: type[Section]) -> list[str]:
 _SECTION_HINTS: Final = _section_hints()
 
 
-def load_config(path: Path | str | None = None) -> Config:
+def load_config(path: Path | str | None = None, *, checks_place: bool = False) -> Config:
     """Load the TOML file at ``path``, or return the default single-node configuration if no path is given.
+
+    A command that would take a missing member for a new or lost one sets ``checks_place`` (see `refuse_wrong_place`).
 
     Raises:
         ConfigError: the file cannot be read, or is invalid. All problems are reported together.
@@ -108,7 +111,46 @@ def load_config(path: Path | str | None = None) -> Config:
         mend = advice_for(error, "specify a different file")
         problem = Problem("file", format_value(str(path)), error.strerror or str(error), mend)
         raise ConfigError(problems=[problem], source=str(path)) from error
-    return parse_config(text, source=str(path))
+    config = parse_config(text, source=str(path))
+    if checks_place:
+        refuse_wrong_place(Path(path), parse_toml(text), f"{config.name}.zetcd")
+    return config
+
+
+def refuse_wrong_place(file: Path, table: Mapping[str, object], default_data_dir: str) -> None:
+    """Raise `ConfigError` if a relative path finds a member from the file's directory, but not from the working one."""
+    problems = []
+    for key, default, has_member in (
+        ("data-dir", default_data_dir, _has_member),
+        ("wal-dir", "", contains_log),
+    ):
+        written = str(table.get(key) or default)
+        if not written or Path(written).is_absolute():
+            continue
+        for home in (file.absolute().parent, file.resolve().parent):
+            here, there = str(Path(written).absolute()), str(home / written)
+            # An unreadable directory proves nothing.
+            with suppress(ConfigError, OSError):
+                if has_member(there) and not has_member(here):
+                    why = f"is relative to the working directory, and {here} has no member, but {there} has one"
+                    mend = (
+                        f"to use that member, first run: cd {shlex.quote(str(home))} ; or set {key} to "
+                        f"{format_value(there)}. To make a new member here, set it to {format_value(here)}"
+                    )
+                    problems.append(Problem(key, format_value(written), why, mend))
+                    break
+    if problems:
+        raise ConfigError(problems=problems, source=str(file))
+
+
+def _has_member(data_dir: str) -> bool:
+    """Return whether a data directory has a member's files, those of etcd, or those that a recovery has moved aside."""
+    path = Path(data_dir)
+    return (
+        (path / "member").is_dir()
+        or contains_log(str(path / "wal"))
+        or any(path.glob("before-recovery-*"))
+    )
 
 
 def parse_toml(text: str) -> dict[str, object]:

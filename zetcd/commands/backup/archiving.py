@@ -238,7 +238,7 @@ def _member(config_file: Path | None, data_dir: Path | None, wal_dir: Path | Non
         raise InvalidArgument(
             f"{config_file} is an etcd configuration file: pass its data-dir value to --data-dir instead"
         )
-    return load_config(config_file)
+    return load_config(config_file, checks_place=True)
 
 
 @click.command("key")

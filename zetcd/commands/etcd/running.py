@@ -43,7 +43,7 @@ from zetcd.common.saved_text import NotUtf8
 from zetcd.common.version import API_VERSION
 from zetcd.config import Config, ConfigError, config_from_table
 from zetcd.config.certificate_checks import check_default_urls
-from zetcd.config.loading import contains_log, read_text
+from zetcd.config.loading import contains_log, read_text, refuse_wrong_place
 from zetcd.errors import ExitCode, require_asserts
 from zetcd.telemetry import log as telemetry
 
@@ -138,6 +138,8 @@ def configure(settings: Settings, environment: Mapping[str, str]) -> Config:
     data_dir = str(settings.value("data-dir") or f"{name}.etcd")
     if not settings.is_set("data-dir"):
         data_dir = _default_data_dir(name)
+    if settings.file:
+        refuse_wrong_place(Path(settings.file), settings.values(), data_dir)
     has_data = contains_log(str(settings.value("wal-dir") or f"{data_dir}/wal"))
     translation = translate(settings, has_data=has_data)
     table = translation.table | {"data-dir": data_dir}

@@ -114,7 +114,7 @@ def config_of(source: Path, wal_dir: str | None) -> Config:
         return config_from_table(
             {"data-dir": str(source), "wal-dir": wal_dir or str(source / "wal")}
         )
-    config = load_config(source)
+    config = load_config(source, checks_place=True)
     if config.encryption_key_file:
         os.environ[KEY_FILE_VARIABLE] = config.encryption_key_file
     return config
