@@ -1,10 +1,11 @@
-"""Checks that a saved snapshot has every acknowledged write, or is marked as unconfirmed."""
+"""Checks that a saved copy has every acknowledged write, or is marked as unconfirmed."""
 
 from __future__ import annotations
 
 import pytest
 
-from tests.integration.cluster import Cluster, client_of
+from tests.integration.backups import backup
+from tests.integration.cluster import Cluster, client_of, wait_until
 from tests.integration.joining import new_node, wait_started, write_joining_config
 from zetcd.commands.zetcdctl.exits import Exit
 from zetcd.commands.zetcdctl.main import run
@@ -55,3 +56,15 @@ def test_only_a_lost_quorum_keeps_a_voter_or_a_learner_from_saving(tmp_path, cap
         assert save(voter.endpoint, "--command-timeout=2s", "--allow-unconfirmed") == Exit.SUCCESS
         assert (revision_of(file), unconfirmed.exists()) == (revision, False)
         assert "Warning" in capfd.readouterr().err
+
+
+def test_one_run_of_the_archiver_fails_at_a_member_without_a_leader(tmp_path):
+    with Cluster(tmp_path, 2) as cluster:
+        node, other = cluster.nodes
+        once = ("run", node.config_path, "--to", tmp_path, "--once")
+        other.kill()
+        wait_until(lambda: not node.leadership()[1], "no leader")
+        backup(*once, code=Exit.ERROR)
+        backup(*once, "--allow-unconfirmed")
+        node.stop()
+        backup(*once)

@@ -201,6 +201,16 @@ def _archive_once(
         return ArchivedPosition(archiver.index, archiver.revision)
 
 
+def lacks_leader(config: Config) -> bool:
+    """Return whether the member is running, and still has no leader after the time for an election."""
+    until = time.monotonic() + _LAST_SECONDS + 2 * config.election_timeout / 1000
+    while (seen := poll(config)).is_running and not seen.has_leader:
+        if time.monotonic() >= until:
+            return True
+        time.sleep(_LAST_PAUSE_SECONDS)
+    return False
+
+
 def _other_destination(config: Config, options: RunOptions) -> str:
     """Return the URL of the member's main archive if this run writes to a different one, or "" otherwise.
 

@@ -12,6 +12,7 @@ import pytest
 from tests.integration.cluster import PATIENCE_SECONDS, Cluster, wait_until
 from tests.ports import free_ports
 from zetcd.client import Client
+from zetcd.commands.zetcdctl.main import run as zetcdctl
 from zetcd.core.apply.tables import make_standby
 from zetcd.errors import IsStandby, NotConnected
 from zetcd.messages.kv import Event, EventType, PutRequest, RangeRequest
@@ -111,6 +112,19 @@ def scene(tmp_path):
         for node in standby.nodes:
             node.start()
         yield source, standby.nodes, own_ports[0], stack
+
+
+def test_a_standby_saves_a_snapshot(scene, tmp_path):
+    _, (first, _), own_port, _ = scene
+    wait_until(lambda: first.leadership()[1], "the standby has a leader")
+    for each in (first.endpoint, f"http://127.0.0.1:{own_port}"):
+        words = [
+            "--endpoints",
+            each,
+            f"--command-timeout={PATIENCE_SECONDS}s",
+            f"--dial-timeout={PATIENCE_SECONDS}s",
+        ]
+        assert zetcdctl([*words, "snapshot", "save", str(tmp_path / "s.db")]) == 0
 
 
 def test_clients_reach_one_cluster_through_a_cutover_and_a_forced_promotion(scene):

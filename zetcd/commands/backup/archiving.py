@@ -82,6 +82,11 @@ _WAL_DIR: Final = click.option(
     help="Archive all committed changes, run any tasks that are due, and exit.",
 )
 @click.option(
+    "--allow-unconfirmed",
+    is_flag=True,
+    help="With --once, succeed even if the member is running without a leader.",
+)
+@click.option(
     "--base-every",
     metavar="DURATION",
     help="Interval between base backups, such as 24h. By default, base backups are written daily if --keep "
@@ -112,7 +117,7 @@ def run_command(**given: Any) -> None:  # noqa: ANN401 - click has checked each 
     CONFIG_FILE, or use --data-dir if the member is configured with etcd flags or an etcd YAML file. The member does not
     have to be running. Archiving continues until the command receives SIGTERM or SIGINT.
     """
-    from zetcd.backup.run import RunOptions, archive_once, follow  # noqa: PLC0415
+    from zetcd.backup.run import RunOptions, archive_once, follow, lacks_leader  # noqa: PLC0415
     from zetcd.telemetry import log as telemetry  # noqa: PLC0415
 
     with exit_on_error():
@@ -143,9 +148,15 @@ def run_command(**given: Any) -> None:  # noqa: ANN401 - click has checked each 
         if not given["once"]:
             follow(config, store, keys, options)
             return
+        is_refused = not given["allow_unconfirmed"] and lacks_leader(config)
         done = archive_once(config, store, keys, options)
         revision = f", revision {done.revision}" if done.revision else ""
         click.echo(f"Archived up to entry {done.entry}{revision}")
+        if is_refused:
+            raise NotArchived(
+                "the member has no leader, so the archive may lack acknowledged writes. Archive another member, "
+                "or, if the cluster has lost its quorum, add --allow-unconfirmed"
+            )
 
 
 def _destination(
