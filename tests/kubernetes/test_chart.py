@@ -154,7 +154,7 @@ def lose_two_volumes(namespace):
 
 
 def restore_the_survivors_snapshot(main, namespace, rig, tmp_path):
-    main.zetcdctl("snapshot", "save", "/tmp/snapshot.db")
+    main.zetcdctl("snapshot", "save", "--allow-unconfirmed", "/tmp/snapshot.db")
     namespace.kubectl("cp", "main-0:/tmp/snapshot.db", tmp_path / "snapshot.db")
     namespace.helm("uninstall", "main")
     selector = "app.kubernetes.io/name=zetcd,app.kubernetes.io/instance=main"

@@ -77,6 +77,7 @@ import json, os, subprocess, sys
 _, result, place, own = sys.argv
 if "://" not in place:
     os.makedirs(place, exist_ok=True)
+os.environ["ZETCD_BACKUP_WRITE_CHECK"] = "1"
 listed = subprocess.run(["zetcd", "backup", "list", "--json", place], stdout=subprocess.PIPE)
 if listed.returncode:
     sys.exit(listed.returncode)

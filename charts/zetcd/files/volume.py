@@ -112,7 +112,11 @@ class Volume:
         if url.startswith("/") and not Path(url).exists():
             return ""
         listed = subprocess.run(
-            ["zetcd", "backup", "list", url, "--json"], capture_output=True, text=True, check=False
+            ["zetcd", "backup", "list", url, "--json"],
+            env=os.environ | {"ZETCD_BACKUP_WRITE_CHECK": "1"},
+            capture_output=True,
+            text=True,
+            check=False,
         )
         if listed.returncode:
             return f"Waiting until the archive can be checked for existing clusters: {listed.stderr.strip()}"

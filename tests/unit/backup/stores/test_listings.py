@@ -3,9 +3,12 @@
 from __future__ import annotations
 
 import json
+import os
+import runpy
 import subprocess
 import sys
 from itertools import combinations
+from pathlib import Path
 
 import pytest
 
@@ -14,6 +17,7 @@ from tests.unit.backup.archives import archive
 from tests.unit.backup.history import CLUSTER, History
 from tests.unit.commands.backup.command_line import run
 from zetcd.backup.repository import StoredArchive
+from zetcd.operator.manifests import LIST_ARCHIVE
 
 cloud = pytest.importorskip("zetcd.backup.stores.cloud", reason="zetcd[backup] is not installed")
 
@@ -130,3 +134,34 @@ def test_the_write_check_tells_an_empty_bucket_from_failing_listings(bucket):
     bucket.fails = lambda *_: True
     done = run("list", URL, "--write-check")
     assert (done.exit_code != 0, "listing did not return" in done.output) == (True, True)
+
+
+def operator_would_bootstrap(tmp_path):
+    command = [sys.executable, "-c", LIST_ARCHIVE, tmp_path / "found", URL]
+    done = subprocess.run(command, check=False)
+    return done.returncode == 0 and not json.loads((tmp_path / "found").read_text())
+
+
+def chart_would_bootstrap(_):
+    script = runpy.run_path(str(Path(__file__).parents[4] / "charts/zetcd/files/volume.py"))
+    plan = {"members": {"main-0": ""}, "archive": URL, "foundBeside": []}
+    return not script["Volume"]("main-0", plan).earlier_clusters()
+
+
+@pytest.mark.slow
+@pytest.mark.parametrize("would_bootstrap", [operator_would_bootstrap, chart_would_bootstrap])
+def test_no_cluster_is_bootstrapped_beside_an_archive_whose_listing_fails(
+    bucket, would_bootstrap, tmp_path, monkeypatch
+):
+    monkeypatch.setenv("PATH", str(Path(sys.executable).parent), prepend=os.pathsep)
+    assert would_bootstrap(tmp_path)
+    history = History(tmp_path / "member")
+    history.add_entries(10)
+    archive(history, StoredArchive(cloud.CloudStore(URL), CLUSTER))
+    history.close()
+    first_page = iter([True])
+    for bucket.fails in (
+        lambda _, path: "delimiter" in path and next(first_page, False),
+        lambda *_: True,
+    ):
+        assert not would_bootstrap(tmp_path)
