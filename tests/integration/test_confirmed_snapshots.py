@@ -7,6 +7,7 @@ import pytest
 from tests.integration.backups import backup
 from tests.integration.cluster import Cluster, client_of, wait_until
 from tests.integration.joining import new_node, wait_started, write_joining_config
+from zetcd.backup.member_state import poll
 from zetcd.commands.zetcdctl.exits import Exit
 from zetcd.commands.zetcdctl.main import run
 from zetcd.commands.zetcdutl.files import open_snapshot
@@ -63,7 +64,9 @@ def test_one_run_of_the_archiver_fails_at_a_member_without_a_leader(tmp_path):
         node, other = cluster.nodes
         once = ("run", node.config_path, "--to", tmp_path, "--once")
         other.kill()
-        wait_until(lambda: not node.leadership()[1], "no leader")
+        wait_until(
+            lambda: (seen := poll(node.config)).is_running and not seen.has_leader, "no leader"
+        )
         backup(*once, code=Exit.ERROR)
         backup(*once, "--allow-unconfirmed")
         node.stop()

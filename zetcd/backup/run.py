@@ -17,7 +17,7 @@ from zetcd.backup.base_schedule import NO_CHECKPOINT, is_checkpointing
 from zetcd.backup.continuity import ArchiveAhead, MemberNotReady
 from zetcd.backup.failure import report_failure, reporting_exit
 from zetcd.backup.maintenance import ArchiveMaintenance
-from zetcd.backup.member_state import poll
+from zetcd.backup.member_state import observation_of, poll
 from zetcd.backup.polls import POLL_SECONDS, Polls
 from zetcd.backup.repository import ArchiveKeys, StoredArchive
 from zetcd.backup.stores.object_store import ObjectStore
@@ -29,6 +29,7 @@ from zetcd.offline.check.member_lock import MemberPaths
 from zetcd.runtime.files.archive_hold import read_summary
 from zetcd.runtime.processes.stop_signals import stop_signals
 from zetcd.supervision.identity import log_identity
+from zetcd.supervision.status_query import query_status
 
 #: How much of the ``--every`` interval is reserved for detecting and uploading a change.
 _RESERVE_SECONDS: Final = 3.0
@@ -202,9 +203,11 @@ def _archive_once(
 
 
 def lacks_leader(config: Config) -> bool:
-    """Return whether the member is running, and still has no leader after the time for an election."""
+    """Return whether the member is running, and still reports no leader after the time for an election."""
     until = time.monotonic() + _LAST_SECONDS + 2 * config.election_timeout / 1000
-    while (seen := poll(config)).is_running and not seen.has_leader:
+    while (reply := query_status(config)).status is not None or reply.is_silent:
+        if observation_of(reply.status).has_leader:
+            break
         if time.monotonic() >= until:
             return True
         time.sleep(_LAST_PAUSE_SECONDS)

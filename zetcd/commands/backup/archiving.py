@@ -154,8 +154,8 @@ def run_command(**given: Any) -> None:  # noqa: ANN401 - click has checked each 
         click.echo(f"Archived up to entry {done.entry}{revision}")
         if is_refused:
             raise NotArchived(
-                "the member has no leader, so the archive may lack acknowledged writes. Archive another member, "
-                "or, if the cluster has lost its quorum, add --allow-unconfirmed"
+                "the member has no leader or does not respond, so the archive may lack acknowledged writes. "
+                "Archive another member, or, if the cluster has lost its quorum, add --allow-unconfirmed"
             )
 
 
