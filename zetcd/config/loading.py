@@ -127,7 +127,7 @@ def refuse_wrong_place(file: Path, table: Mapping[str, object], default_data_dir
         written = str(table.get(key) or default)
         if not written or Path(written).is_absolute():
             continue
-        for home in (file.absolute().parent, file.resolve().parent):
+        for home in (file.parent.resolve(), file.resolve().parent):
             here, there = str(Path(written).absolute()), str(home / written)
             # An unreadable directory proves nothing.
             with suppress(ConfigError, OSError):
