@@ -80,7 +80,7 @@ def open_store(
     files.make_directory(config.disk_store_dir())
     if isinstance(placement, MemoryPlacement):
         placement.choose_location(
-            lambda: _rebuilt_bytes(config, files), lambda file: verify_file(file, keys)
+            lambda: _rebuilt_bytes(config, files), lambda file: _verify(config, file, keys)
         )
     home = active_dir_of(config)
 
@@ -101,6 +101,18 @@ def open_store(
             wanted_bytes=config.map_bytes(),
         )
     return backend
+
+
+def _verify(config: Config, file: Path, keys: EncryptionKeys | None) -> None:
+    progress = _start_progress(config)
+    try:
+        verify_file(file, keys, progress.record)
+    finally:
+        progress.end()
+
+
+def _start_progress(config: Config) -> StartProgress:
+    return StartProgress(config.memory_dir or config.runtime_dir, time.monotonic)
 
 
 def _rebuilt_bytes(config: Config, filesystem: FileSystem) -> int:
@@ -199,7 +211,7 @@ def _restore(
     directory: Path,
     make_store: StoreFactory,
 ) -> None:
-    progress = StartProgress(config.memory_dir or config.runtime_dir, time.monotonic)
+    progress = _start_progress(config)
     files.progress = progress.record
     try:
         _refuse_foreign(config, files, name)

@@ -15,6 +15,7 @@ from zetcd.config import Config
 from zetcd.core.mvcc.backend import Table
 from zetcd.runtime.lmdb.backend import LmdbBackend
 from zetcd.runtime.lmdb.places import StoreDirectories
+from zetcd.telemetry.progress import Progress, no_progress
 
 #: The size of the slices in which `verify_file` reads a table.
 _SLICE_PAIRS: Final = 2_000
@@ -35,7 +36,7 @@ def open_member_store(
     )
 
 
-def verify_file(path: Path, keys: EncryptionKeys | None) -> None:
+def verify_file(path: Path, keys: EncryptionKeys | None, progress: Progress = no_progress) -> None:
     """Verify every page and row of a store's file, which must have no writer.
 
     Raises:
@@ -51,9 +52,14 @@ def verify_file(path: Path, keys: EncryptionKeys | None) -> None:
         is_on_disk=lambda: True,
     )
     with closing(backend):
-        for table in list(Table)[: backend.tables_count]:
+        tables = list(Table)[: backend.tables_count]
+        with backend.read() as transaction:
+            done, total = 0, sum(map(transaction.rows_count, tables))
+        for table in tables:
             last = None
             while pairs := backend.pairs_after(
                 table, last, pairs_max=_SLICE_PAIRS, bytes_max=_SLICE_BYTES
             ):
                 last = pairs[-1]
+                done += len(pairs)
+                progress("verifying the store", done, total)

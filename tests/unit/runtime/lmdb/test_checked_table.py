@@ -147,7 +147,9 @@ def test_an_intact_store_passes_while_its_pages_split_and_merge(tmp_path, seed):
             elif turn % 25 == 20:
                 store.begin_defragmentation()
         assert contents(store) == contents(model.backend)
-    verify_file(directory / "data.mdb", keys)
+    reports = []
+    verify_file(directory / "data.mdb", keys, lambda _, done, total: reports.append(done / total))
+    assert reports[0] < reports[-1] == 1
 
 
 @pytest.mark.parametrize("is_encrypted", [False, True])
