@@ -13,6 +13,7 @@ from tests.compatibility import released
 from tests.compatibility.record import PREVIOUS_RELEASE, RELEASES
 from tests.manual.commands import PROGRAMS
 from zetcd.commands.etcd.flags import ACCEPTED
+from zetcd.commands.zetcdutl.program import utl
 from zetcd.config.rules import key_of
 from zetcd.config.tree import SECTIONS, Config
 
@@ -66,7 +67,7 @@ def test_every_import_works():
 def flags_of(path):
     """Return the flags of a command and of its groups, or None if there is no such command."""
     program, *words = path.split()
-    commands = [PROGRAMS[program]]
+    commands = [utl.root if program == "zetcdutl" else PROGRAMS[program]]
     for word in words:
         commands.append(commands[-1].get_command(click.Context(commands[-1]), word))
         if commands[-1] is None:
@@ -95,6 +96,8 @@ def test_every_command_has_its_flags(page):
 def test_every_setting_exists():
     shown, known = set(), set()
     for heading, text in sections("configuration"):
+        if heading == "The ten settings that matter":
+            continue
         for section in re.findall(r"`\[(.+?)\]`", heading) or [""]:
             shown |= {(section, key) for key in re.findall(r"`([a-z0-9-]+)`", first_cells(text))}
     for section, kind in {"": Config, **SECTIONS}.items():

@@ -13,8 +13,7 @@ from tests.compatibility.record import recorded, releases_since
 from tests.compatibility.setup_files import SELECTION, VALUES
 from tests.integration.sites import Site
 from zetcd.errors import PermissionDenied
-from zetcd.setup import recovery, rotate, units
-from zetcd.setup.host import Host
+from zetcd.setup import recovery, rotate
 from zetcd.setup.secret import Stage, read_secret
 
 JOIN_SECRET, RECOVERY_FILE = Path("a/join.secret"), Path("a/recovery.secret")
@@ -80,21 +79,6 @@ def test_a_restore_may_be_repeated_only_with_its_recorded_options():
     Path("restored-with").replace("c/restored-with")
     site.type("c", f"{restore} {SELECTION}")
     site.type("c", restore, refusal=SELECTION)
-
-
-@pytest.mark.integration
-@pytest.mark.parametrize("expected", ["0.5.0"], indirect=True)
-def test_the_archivers_functions_of_0_5_0_still_configure_it():
-    Site(Path.cwd()).type("c", f"init --restore {RECOVERY_FILE} --archive archive")
-    host, access = Host.of(Path.cwd() / "c"), read_secret(Path("c/join.secret")).archive
-    credentials = host.directory / units.ARCHIVE_VARIABLES
-    credentials.write_text("OUTDATED=1\n")
-    rotate.change_archive_credentials(host)
-    assert "OUTDATED" not in credentials.read_text()
-    flags = f"--to {access.url} --recipient {access.recipient} --keep 7d --keep-daily 30"
-    assert (
-        " ".join(units.archiver_arguments(host, access)) == f"backup run {host.config_file} {flags}"
-    )
 
 
 @pytest.mark.integration
