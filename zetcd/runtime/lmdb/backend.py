@@ -11,6 +11,7 @@ from __future__ import annotations
 
 import errno
 import os
+import sys
 import time
 from collections.abc import Callable, Iterator, Sequence
 from itertools import islice
@@ -43,7 +44,7 @@ from zetcd.runtime.lmdb.encoded_table import (
 from zetcd.runtime.lmdb.failures import damage, disk_failure
 from zetcd.runtime.lmdb.file_names import TABLE_NAMES, TABLES_NAME
 from zetcd.runtime.lmdb.page_copy import LmdbCopy
-from zetcd.runtime.lmdb.pages import current_meta, free_pages
+from zetcd.runtime.lmdb.pages import current_meta, free_pages, missing_bytes
 from zetcd.runtime.lmdb.read_ahead import ReadAhead
 from zetcd.runtime.lmdb.row_checks import RowChecks
 from zetcd.runtime.lmdb.table import LmdbReadTable, LmdbWriteTable, Pair
@@ -140,7 +141,7 @@ class LmdbBackend:
         if readonly:
             self._refuse_replaced(directory, inode)
         if has_values:
-            self._check_keys()
+            self._check_opened()
 
     def _refuse_replaced(self, directory: Path, inode: int) -> None:
         if inode_of(directory) != inode:
@@ -154,7 +155,8 @@ class LmdbBackend:
         # meantime.
         if self._readonly and error.code == errno.ENOENT:
             return NotCapable("the store is not ready yet")
-        if isinstance(error, lmdb.MapResizedError) and not self._readonly:
+        is_unmapped = isinstance(error, (lmdb.MapResizedError, lmdb.MemoryError))
+        if is_unmapped and missing_bytes(self._file) > _UNWRITTEN_BYTES_MAX:
             return damage(_BEYOND_THE_END)
         if not has_writer and isinstance(error, lmdb.MemoryError):
             # Report this in the same way as a full disk, so that the caller aborts the copy.
@@ -162,9 +164,12 @@ class LmdbBackend:
             return OSError(errno.ENOMEM, reason, str(self._file))
         return error
 
-    def _check_keys(self) -> None:
+    def _check_opened(self) -> None:
+        """Close the file and raise an error if its size is implausible or an encryption key is missing."""
         missing: Exception | None
         try:
+            if self._checked is not None:
+                self.size(exact_from=sys.maxsize)
             with self.read() as transaction:
                 missing = (self.keys or NO_KEYS).missing(load_encryption_keys(transaction))
         except lmdb.Error as error:

@@ -106,6 +106,8 @@ class CheckedTable(LmdbWriteTable):
         if not self._cursor.set_range(start):
             return [], None
         items: list[Pair] = list(islice(self._cursor.iternext_nodup(True, True), keys_max + 1))
+        # A misplaced page beyond the range could otherwise be taken for its end.
+        _check_order(items)
         within = len(items) if stop is None else bisect_left(items, (stop, b""))
         count = min(within, keys_max)
         edge = items[max(count - 1, 0) : count + 1]
@@ -175,8 +177,7 @@ class CheckedTable(LmdbWriteTable):
 
     def _check_run(self, first: Pair, pairs: list[Pair], last: Pair) -> None:
         """Verify consecutive pairs, and the pages from ``first`` through ``last``."""
-        if sorted(pairs) != pairs:
-            raise damage(_OUT_OF_ORDER)
+        _check_order(pairs)
         self._trees.check_pairs(self._number, first, last)
         self._checks.verify_all(self._table, pairs)
 
@@ -214,6 +215,11 @@ class CheckedTable(LmdbWriteTable):
             raise damage("a key has more values than its tree has counted")
         self._checks.forget((key, value))
         return super().discard(key, value)
+
+
+def _check_order(pairs: list[Pair]) -> None:
+    if sorted(pairs) != pairs:
+        raise damage(_OUT_OF_ORDER)
 
 
 def _last(items: list[Pair], default: bytes) -> bytes:

@@ -19,6 +19,8 @@ import os
 import struct
 import sys
 from collections.abc import Iterator
+from contextlib import suppress
+from pathlib import Path
 from typing import Final
 
 from zetcd.runtime.lmdb.failures import damage
@@ -80,6 +82,18 @@ def last_page(meta: bytes) -> int:
     """Return the last page number recorded in ``meta``."""
     (number,) = _WORD.unpack_from(meta, _TRANSACTION_OFFSET - _WORD.size)
     return int(number)
+
+
+def missing_bytes(file: Path) -> int:
+    """Return how far the meta pages place the last page beyond the end of a file that LMDB could not open."""
+    with suppress(FileNotFoundError, struct.error), file.open("rb") as opened:
+        first = opened.read(_TRANSACTION_OFFSET)
+        # The size of a page is stored in the padding of the free tree.
+        page_bytes: int = unpack_tree(first, _PAGE_HEADER_BYTES + 24)[0]
+        opened.seek(page_bytes)
+        pages = max(last_page(first), last_page(opened.read(_TRANSACTION_OFFSET))) + 1
+        return pages * page_bytes - file.stat().st_size
+    return 0
 
 
 def meta_pages(meta: bytes) -> bytes:

@@ -53,7 +53,7 @@ from zetcd.runtime.lmdb.failures import damage, is_damage
 from zetcd.runtime.lmdb.member_store import verify_file
 
 PAGE = mmap.PAGESIZE
-MAP_BYTES = 1 << 26
+MAP_BYTES = 1 << 33
 #: The wide keys make the index three levels deep, and the last few are too long to be index keys.
 KEYS = [
     *[b"key/%03d" % number for number in range(0, 240, 2)],

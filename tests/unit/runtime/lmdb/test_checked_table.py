@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 import random
-from contextlib import closing
+from contextlib import closing, suppress
 
 import lmdb
 import pytest
@@ -101,6 +101,24 @@ def test_a_hidden_key_is_neither_absent_nor_created_again(machine, tmp_path, cha
         verify_file(tmp_path / "data.mdb", None)
 
 
+def test_a_count_does_not_end_on_a_misplaced_page(machine, tmp_path):
+    keys, path = [b"key/%03d" % number for number in range(PAGE // 16)], tmp_path / "data.mdb"
+    machine.ask(*[PutRequest(key, b"value") for key in keys])
+    content = path.read_bytes()
+    pages = [content[at : at + PAGE] for at in range(0, len(content), PAGE)]
+    leaves = [page for page in pages if page[10] == 2 and b"key/" in page and b"value" not in page]
+    [first] = [page for page in leaves if keys[5] in page]
+    for leaf in leaves:
+        change_pages(path, lambda page, leaf=leaf: first if page == leaf else page)
+        for count in range(1, len(keys) // 4, 3):
+            request = RangeRequest(keys[0], keys[count], count_only=True)
+            with suppress(lmdb.CorruptedError):
+                assert read(machine.backend, request).count == count
+        with path.open("r+b") as file:
+            file.write(content)
+    assert len(leaves) > 2
+
+
 def test_a_page_number_that_leads_to_an_outdated_copy_is_damage(machine, tmp_path):
     machine.ask(PutRequest(b"key", b"old"))
     machine.ask(PutRequest(b"key", b"new"))
@@ -111,6 +129,17 @@ def test_a_page_number_that_leads_to_an_outdated_copy_is_damage(machine, tmp_pat
         file.write(old[MAIN_TREE_OFFSET : MAIN_TREE_OFFSET + 48])
     with pytest.raises(lmdb.CorruptedError, match="not in use"):
         read(machine.backend, RangeRequest(b"key"))
+
+
+@pytest.mark.parametrize("bit", [20, 29, 44, 63])
+def test_a_last_page_far_beyond_the_file_is_damage(machine, tmp_path, bit):
+    machine.backend.close()
+    content = bytearray((tmp_path / "data.mdb").read_bytes())
+    newest = max((0, PAGE), key=lambda at: transaction_of(content[at:]))
+    content[newest + 136 + bit // 8] ^= 1 << bit % 8
+    (tmp_path / "data.mdb").write_bytes(content)
+    with pytest.raises(lmdb.CorruptedError, match="last page"):
+        open_store(tmp_path)
 
 
 def random_request(draw, revision):
