@@ -199,7 +199,10 @@ def check(config_file: Path, *, show: bool) -> None:
         _refuse(error)
     for each in (*config_warnings(found), *damaged, *_ignored_variables(found)):
         click.echo(f"warning: {each}", err=True)
-    click.echo(found.to_toml(is_whole=True) if show else f"{config_file}: no problems found")
+    # TOML is UTF-8 in every locale.
+    click.echo(
+        found.to_toml(is_whole=True).encode() if show else f"{config_file}: no problems found"
+    )
 
 
 @main.command()

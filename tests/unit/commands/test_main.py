@@ -84,6 +84,14 @@ def test_config_check_of_a_good_file(tmp_path: Path) -> None:
     assert "election-timeout = 1000" in invoke("config", "check", "--show", str(file)).output
 
 
+@pytest.mark.parametrize("charset", ["ascii", "latin-1"])
+def test_the_shown_configuration_is_utf_8_in_every_locale(tmp_path: Path, charset: str) -> None:
+    file = tmp_path / "good.toml"
+    file.write_bytes('name = "né€"\n'.encode())
+    result = CliRunner(charset).invoke(main, ["config", "check", "--show", str(file)])
+    assert file.read_bytes() in result.stdout_bytes
+
+
 def test_supervise_with_a_wrong_configuration(tmp_path: Path) -> None:
     result = invoke("supervise", str(tmp_path / "missing.toml"))
     assert result.exit_code == ExitCode.CONFIG
