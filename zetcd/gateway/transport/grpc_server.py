@@ -306,6 +306,10 @@ class SocketServer(Generic[E]):
         connection.socket.set_write_buffer_limits(WRITE_BUFFER_BYTES_HIGH, WRITE_BUFFER_BYTES_LOW)
         self._set_timer()
 
+    def slice_bytes(self, number: int) -> int:
+        """Return how much of a connection's input to parse before serving other connections."""
+        return self.read_bytes_max
+
     def received(self, connection: SocketConnection[E], raw: bytes) -> None:
         foreign = self.transport.receive(connection.number, raw, self._loop.time())
         if foreign is None:
@@ -385,7 +389,7 @@ class SocketConnection(asyncio.Protocol, Generic[E]):
 
     def data_received(self, data: bytes) -> None:
         """Parse the first slice of the received data, and defer the rest to later event loop iterations."""
-        size = self._server.read_bytes_max
+        size = self._server.slice_bytes(self.number)
         if len(data) <= size and not self._unread:
             self._parse(data)
             return

@@ -5,9 +5,13 @@ from __future__ import annotations
 import asyncio
 import socket
 import ssl
+from typing import Final
 
 from zetcd.gateway.transport.grpc_server import SocketConnection, SocketServer
 from zetcd.gateway.transport.http import HttpEvent, HttpTransport, ListenerKind
+
+#: A WebSocket frame takes 6 bytes or more, and wsproto needs about 10 µs for each.
+WEB_SOCKET_SLICE_BYTES: Final = 2 * 1024
 
 
 class HttpServer(SocketServer[HttpEvent]):
@@ -26,6 +30,12 @@ class HttpServer(SocketServer[HttpEvent]):
         connection.connection_made(taken)
         if connection.number:
             connection.data_received(data)
+
+    def slice_bytes(self, number: int) -> int:
+        """Parse less of a WebSocket at a time, because its frames cost more than other input."""
+        assert isinstance(self.transport, HttpTransport)
+        is_framed = self.transport.is_web_socket(number)
+        return WEB_SOCKET_SLICE_BYTES if is_framed else self.read_bytes_max
 
     def close_seconds_max(self) -> float:
         """Allow the usual pause, because ``Connection: close`` is an ordinary way to end a response."""

@@ -9,6 +9,7 @@ from collections.abc import Sequence
 
 import uvloop
 
+from tests.unit.gateway.transport.http.browser import PING, UPGRADE, Browser, masked, request_of
 from zetcd.common.defects import Defects
 from zetcd.gateway.transport.http import (
     HttpEvent,
@@ -18,7 +19,7 @@ from zetcd.gateway.transport.http import (
     HttpTransport,
     ListenerKind,
 )
-from zetcd.gateway.transport.http_server import HttpServer
+from zetcd.gateway.transport.http_server import WEB_SOCKET_SLICE_BYTES, HttpServer
 
 REQUEST = b"GET /metrics HTTP/1.1\r\nHost: a\r\n\r\n"
 ANSWER = HttpResponse(200, "text/plain", b"metrics")
@@ -41,6 +42,11 @@ class Application:
         for event in events:
             assert isinstance(event, HttpRequest)
             self.requests.put_nowait(event)
+
+
+class Ignoring:
+    def handle(self, events: Sequence[HttpEvent], now: float) -> None:
+        """Leave every call open."""
 
 
 async def started(
@@ -136,3 +142,28 @@ def test_an_exception_in_a_handshake_ends_that_connection_and_is_reported_once()
 
     assert uvloop.run(main()).startswith(b"HTTP/1.1 200")
     assert reports == ["a handshake"]
+
+
+def test_a_web_socket_is_parsed_in_short_slices() -> None:
+    pings, pongs = masked(PING, b"") * 10_000, b"\x8a\x00" * 10_000
+
+    async def main() -> list[int]:
+        transport = Browser().transport
+        server = HttpServer(transport, Ignoring(), loop=asyncio.get_running_loop())
+        listener = socket.create_server(("127.0.0.1", 0))
+        await server.listen_on(listener, ListenerKind.CLIENT)
+        reader, writer = await asyncio.open_connection(*listener.getsockname())
+        writer.write(request_of("GET", "/v3/watch", "", UPGRADE).encode())
+        await reader.readuntil(b"\r\n\r\n")
+        writer.write(pings)
+        answer, steps = asyncio.create_task(reader.readexactly(len(pongs))), []
+        while not answer.done():
+            before = transport.received_bytes
+            await asyncio.sleep(0)
+            steps.append(transport.received_bytes - before)
+        assert answer.result() == pongs
+        await end(server, writer)
+        return steps
+
+    # The loop may run the first two slices of a read between two turns of this task.
+    assert max(uvloop.run(main())) <= 2 * WEB_SOCKET_SLICE_BYTES

@@ -8,7 +8,7 @@ from __future__ import annotations
 import sys
 from collections import Counter, deque
 from collections.abc import Iterator, Mapping
-from typing import TYPE_CHECKING
+from typing import TYPE_CHECKING, Final
 
 import h11
 
@@ -24,6 +24,8 @@ if TYPE_CHECKING:
 HttpEvent = Event | HttpRequest
 #: A task that translates JSON incrementally and yields the cost of each step; see `backlog`.
 Job = Iterator[int]
+#: How soon an upgrade to WebSocket checks again whether wsproto is loaded.
+_SWITCH_RETRY_SECONDS: Final = 0.02
 
 
 class HttpShared:
@@ -138,6 +140,8 @@ class HttpConnection:
     def set_timer(self) -> None:
         """Schedule the connection's next timeout check."""
         due = self.due()
+        if self.exchange is not None and self.exchange.is_switching:
+            due = self.shared.now + _SWITCH_RETRY_SECONDS
         if due < self.timer_at:
             self.timer_at = due
             self.shared.timers.add(self.number, self.number, due, self.shared.now)

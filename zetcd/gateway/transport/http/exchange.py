@@ -154,6 +154,8 @@ class Exchange:
     has_request_message: bool = False
     #: Whether this is a WebSocket request. After the upgrade, messages are exchanged in frames.
     is_web_socket: bool = False
+    #: Whether the upgrade to WebSocket waits until wsproto is loaded.
+    is_switching: bool = False
     #: Whether this is a HEAD request, whose response has no body.
     is_head: bool = False
 

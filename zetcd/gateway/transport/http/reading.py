@@ -418,7 +418,7 @@ def _end(connection: HttpConnection) -> None:
     if exchange.refusal is not None:
         respond(connection, exchange, exchange.refusal)
     elif exchange.is_web_socket:
-        _start(connection, _switch(connection, exchange))
+        _switch(connection, exchange)
     elif exchange.splitter is not None:
         try:
             exchange.splitter.end()
@@ -504,10 +504,21 @@ def _mark_delivered(connection: HttpConnection, exchange: Exchange) -> float | N
 # --- WebSocket ---------------------------------------------------------------------------------------
 
 
-def _switch(connection: HttpConnection, exchange: Exchange) -> Job:
-    """Switch to WebSocket frames for both requests and responses."""
-    while not is_loaded():
-        yield backlog.ITERATION_WORK_MAX
+def retry_switch(connection: HttpConnection) -> None:
+    """Continue an upgrade to WebSocket that waits for wsproto, if there is one."""
+    exchange = connection.exchange
+    if exchange is not None and exchange.is_switching:
+        try:
+            _switch(connection, exchange)
+        except Exception as error:
+            fail(connection, error)
+
+
+def _switch(connection: HttpConnection, exchange: Exchange) -> None:
+    """Switch to WebSocket frames for both requests and responses, or leave that to `retry_switch`."""
+    exchange.is_switching = not is_loaded()
+    if exchange.is_switching:
+        return
     from zetcd.gateway.transport.http.frames import Frames  # noqa: PLC0415 - see `is_loaded`
 
     machine = connection.machine

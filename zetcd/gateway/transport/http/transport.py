@@ -26,6 +26,7 @@ from zetcd.gateway.transport.http.reading import (
     on_disconnect,
     receive,
     release,
+    retry_switch,
 )
 from zetcd.gateway.transport.http.writing import (
     begin_message,
@@ -118,6 +119,11 @@ class HttpTransport:
     def is_connected(self, number: int) -> bool:
         """Return whether a connection is open."""
         return number in self._connections
+
+    def is_web_socket(self, number: int) -> bool:
+        """Return whether a connection has switched to WebSocket."""
+        connection = self._connections.get(number)
+        return connection is not None and connection.frames is not None
 
     def lost(self, number: int) -> None:
         """Remove a connection whose socket has closed, and terminate its call."""
@@ -383,6 +389,7 @@ class HttpTransport:
                 on_disconnect(connection)
                 connection.close()
             else:
+                retry_switch(connection)
                 connection.set_timer()
 
     # --- metrics ----------------------------------------------------------------------------------

@@ -17,6 +17,12 @@ from zetcd.gateway.transport.http import (
 )
 from zetcd.gateway.transport.http.web_socket import is_loaded
 
+UPGRADE = {
+    "Connection": "keep-alive, Upgrade",
+    "Upgrade": "websocket",
+    "Sec-WebSocket-Version": "13",
+    "Sec-WebSocket-Key": "dGhlIHNhbXBsZSBub25jZQ==",
+}
 ENDPOINTS = {
     ListenerKind.CLIENT: frozenset({"/health", "/version"}),
     ListenerKind.METRICS: frozenset({"/health"}),

@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import base64
 import json
+import threading
 from collections.abc import Mapping
 
 import pytest
@@ -15,11 +16,13 @@ from tests.unit.gateway.transport.http.browser import (
     CONTINUATION,
     PING,
     TEXT_FRAME,
+    UPGRADE,
     Browser,
     endings,
     masked,
     request_of,
 )
+from tests.waiting import wait_until
 from zetcd.errors import Code
 from zetcd.gateway.etcd.proto import rpc_pb2 as pb
 from zetcd.gateway.transport.grpc import (
@@ -31,14 +34,8 @@ from zetcd.gateway.transport.grpc import (
     SendResult,
     StreamMessage,
 )
-from zetcd.gateway.transport.http import HttpEvent
+from zetcd.gateway.transport.http import HttpEvent, web_socket
 
-UPGRADE = {
-    "Connection": "keep-alive, Upgrade",
-    "Upgrade": "websocket",
-    "Sec-WebSocket-Version": "13",
-    "Sec-WebSocket-Key": "dGhlIHNhbXBsZSBub25jZQ==",
-}
 CREATE = b'{"create_request":{"key":"Zm9v"}}'
 
 
@@ -119,6 +116,22 @@ def test_what_comes_with_the_request_is_not_lost() -> None:
     request = request_of("GET", "/v3/watch", "", UPGRADE).encode()
     events = browser.say(request + masked(TEXT_FRAME, CREATE) * 2)
     assert [type(each) for each in events] == [Opened, StreamMessage, StreamMessage]
+
+
+def test_the_loop_is_idle_while_a_stalled_disk_holds_up_wsproto(monkeypatch) -> None:
+    browser, disk = Browser(), threading.Event()
+    monkeypatch.setattr(web_socket, "import_module", lambda _name: disk.wait())
+    web_socket._loading.cache_clear()
+    try:
+        assert browser.say(request_of("GET", "/v3/watch", "", UPGRADE)) == []
+        assert not browser.transport.has_output
+        assert browser.say(masked(TEXT_FRAME, CREATE)) + browser.wait(100.0) == []
+        assert not browser.transport.has_output
+    finally:
+        disk.set()
+    wait_until(web_socket.is_loaded, "wsproto is loaded")
+    assert [type(each) for each in browser.wait(0.1)] == [Opened, StreamMessage]
+    assert browser.status() == 101
 
 
 def test_a_call_with_one_question() -> None:
