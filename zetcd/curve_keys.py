@@ -1,4 +1,4 @@
-"""Re-exports `zetcd.common.keys.curve` for compatibility with programs written for version 0.2.0."""
+"""The public names for reading and writing the key files of native clients."""
 
 from zetcd.common.keys.curve import (
     KeyOwner,

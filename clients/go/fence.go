@@ -24,7 +24,7 @@ type fences struct {
 }
 
 // HasFence reports whether writes with an unknown outcome are fenced. A fenced write is applied either before the
-// client's next write or linearizable read, or not at all. Fencing requires zetcd 0.3.0 or later on every member.
+// client's next write or linearizable read, or not at all.
 //
 // HasFence returns false until the client has connected.
 func (c *Client) HasFence() bool {

@@ -1,4 +1,4 @@
-"""Tests that programs written for 0.2.0 can still read key files through `zetcd.curve_keys`."""
+"""Tests that programs can read key files through `zetcd.curve_keys`."""
 
 from zetcd.curve_keys import read_pair, read_public, write_keys
 

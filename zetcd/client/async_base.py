@@ -125,8 +125,8 @@ class AsyncClientBase(ABC):
 
         A fenced write cannot take effect after a subsequent write or linearizable read.
 
-        This property is False before the first response arrives, when using the etcd API, and while any member is
-        running a release older than 0.3.0.
+        This property is False before the first response arrives, when using the etcd API, and while the cluster
+        offers no fences.
         """
         return self._session.fence.is_available
 

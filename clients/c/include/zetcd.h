@@ -146,8 +146,7 @@ ZETCD_API void zetcd_set_timeout(zetcd *client, int64_t timeout_ms);
 
 /**
  * Return whether writes with an unknown outcome are fenced. A fenced write is applied either before this client's
- * next read or write, or not at all. The result is false before the first call, and while any member is running a
- * version older than 0.3.0.
+ * next read or write, or not at all. The result is false before the first call, and while the cluster offers no fences.
  */
 ZETCD_API bool zetcd_has_fence(const zetcd *client);
 

@@ -76,8 +76,7 @@ export class Client {
 
   /**
    * Whether writes with an unknown outcome are fenced. A fenced write is applied either before the client's next
-   * write or linearizable read, or not at all. Fencing requires zetcd 0.3.0 or later on every member. This is false
-   * until the client has connected.
+   * write or linearizable read, or not at all. This is false until the client has connected.
    */
   get hasFence(): boolean {
     return this.#session.fence.isAvailable;

@@ -83,9 +83,8 @@ _GOAWAY_SECONDS: Final = 30.0
 _GOAWAYS_MAX: Final = 1_024
 #: How long clients are told to wait before reconnecting when the member stops. Clients add their own jitter.
 RECONNECT_AFTER_STOP_MS: Final = 500
-#: How long a member that is shutting down must be idle before it sends GOAWAY. Clients older than 0.4.0 do not support
-#: `first_unread_id`. If a write is in transit at the same time as the GOAWAY, those clients cannot determine the
-#: write's outcome.
+#: How long a member that is shutting down must be idle before it sends GOAWAY, so that writes in transit are
+#: answered.
 _SHUTDOWN_IDLE_SECONDS: Final = 0.05
 #: How long a redirected session remains open so that its status calls can complete.
 _DRAIN_SECONDS: Final = 0.25

@@ -57,7 +57,7 @@ public final class ZetcdClient implements AutoCloseable {
     /**
      * Returns whether writes with an unknown outcome are fenced. A fenced write is either applied before this
      * client's next read or write, or never applied at all. Returns false before the client's first request, and
-     * while a member is running a version older than 0.3.0.
+     * while the cluster offers no fences.
      */
     public boolean hasFence() {
         return loop.hasFence();
