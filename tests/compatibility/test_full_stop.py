@@ -12,8 +12,10 @@ from tests.integration.cluster import (
     wait_until,
 )
 from tests.integration.joining import new_node, write_joining_config
+from tests.unit.backup.archives import archive_of
+from zetcd.backup import catalog
 from zetcd.client import Client
-from zetcd.errors import ExitCode
+from zetcd.errors import ExitCode, NotCapable
 
 pytestmark = [
     pytest.mark.integration,
@@ -92,3 +94,10 @@ def test_an_old_member_that_is_added_gets_no_entry(tmp_path):
         assert f"({added.member.id:016x})" in cluster.nodes[0].log()
         assert dict(joining.actor("apply-0").facts).get("applied", "0") == "0"
         joining.kill()
+
+
+def test_no_archive_is_guessed_for_a_member_that_does_not_tell_its_history(tmp_path):
+    store = archive_of(tmp_path / "archive").store
+    cluster = cluster_of("0.1.0", tmp_path, 1)
+    with cluster, client_of(cluster) as client, pytest.raises(NotCapable):
+        catalog.archive_of(client, store, "archive", None)

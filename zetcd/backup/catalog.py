@@ -190,10 +190,7 @@ def archive_of(
     Raises:
         NotArchived: the cluster's current history has not been archived.
     """
-    history = ""
-    # Members running version 0.2.0 do not support this request.
-    with suppress(ZetcdError):
-        history = client.health().history
+    history = client.health().history
     client.status()
     found = select_archives(archives_in(store, keys), url, f"{client.cluster_id:x}")
     if not history and len(found) > 1:
