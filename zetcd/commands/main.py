@@ -187,11 +187,12 @@ def config() -> None:
 def check(config_file: Path, *, show: bool) -> None:
     """Validate CONFIG_FILE and report all problems found."""
     from zetcd.config.warnings import config_warnings  # noqa: PLC0415
+    from zetcd.runtime.files.key_text import encoding_problems  # noqa: PLC0415
     from zetcd.runtime.files.unlisted import unlisted_problems  # noqa: PLC0415
     from zetcd.runtime.tls.certificates import check_revocation_lists  # noqa: PLC0415
 
     found = _load(config_file, {})
-    if problems := unlisted_problems(found):
+    if problems := [*unlisted_problems(found), *encoding_problems(found)]:
         _refuse(ConfigError(problems=problems, source=str(config_file)))
     try:
         damaged = check_revocation_lists(found)

@@ -206,3 +206,14 @@ def test_a_configuration_of_etcd_is_recognized(tmp_path: Path, text: str, advice
     (tmp_path / "config").write_text(text)
     result = CliRunner().invoke(main, ["config", "check", str(tmp_path / "config")])
     assert (result.exit_code, advice in result.stderr) == (ExitCode.CONFIG, True)
+
+
+def test_config_check_finds_a_key_file_that_is_not_utf_8(tmp_path: Path) -> None:
+    file, keys = tmp_path / "config.toml", tmp_path / "disk.keys"
+    file.write_text(f'encryption-key-file = "{keys}"\n')
+    assert invoke("config", "check", str(file)).exit_code == 0
+    keys.write_text("# a key\n", encoding="utf-16")
+    result = invoke("config", "check", str(file))
+    assert result.exit_code == ExitCode.CONFIG
+    assert "encryption-key-file" in result.output
+    assert "UTF-8" in result.output

@@ -27,7 +27,7 @@ from typing import Final, Protocol
 import zmq
 
 from zetcd.common.scalars import NodeID
-from zetcd.common.version import LOG_VERSION
+from zetcd.common.version import LOG_VERSION, LOG_VERSION_OF_PEERS_MIN
 from zetcd.config.urls import PEER_SCHEMES, parse_url
 from zetcd.runtime.flood_gate import FloodGate
 from zetcd.runtime.listening import UNREAD_FRAMES_MAX
@@ -227,7 +227,7 @@ class _Lanes:
 class _Peer:
     """The connections to each of a peer's URLs."""
 
-    __slots__ = ("_current", "_lanes", "_urls", "damaged_count")
+    __slots__ = ("_current", "_lanes", "_urls", "damaged_count", "is_too_old")
 
     def __init__(self, first: _Lanes) -> None:
         self._urls: tuple[str, ...] = (first.url,)
@@ -237,6 +237,9 @@ class _Peer:
         self._lanes = {first.url: first}
         #: How often a frame to or from this peer may have been damaged.
         self.damaged_count = 0
+        #: Whether the peer's latest frame came from a release that this one refuses. Such a peer is sent nothing,
+        #: because it would otherwise count this member as healthy.
+        self.is_too_old = False
 
     def set_urls(self, urls: tuple[str, ...], connect: Callable[[str], _Lanes]) -> None:
         self._urls = urls
@@ -411,14 +414,15 @@ class ZmqPeerSender:
     def send(
         self, to: NodeID, body: bytes, *, kind: int = KIND_RAFT, is_urgent: bool = True
     ) -> bool:
-        peer = self._current(to)
-        if peer is None:
+        peer = self._peers.get(to)
+        if peer is None or peer.is_too_old:
             return False
+        lanes = peer.current()
         header = self._headers.get((to, kind))
         if header is None:
             header = pack_header(kind, self._cluster_id, self._node_id, to)
             self._headers[to, kind] = header
-        return send_frame((peer.urgent if is_urgent else peer.entries).socket, header, body)
+        return send_frame((lanes.urgent if is_urgent else lanes.entries).socket, header, body)
 
     def send_once(self, urls: tuple[str, ...], to: NodeID, body: bytes, *, kind: int) -> None:
         header = pack_header(kind, self._cluster_id, self._node_id, to)
@@ -555,10 +559,13 @@ class ZmqPeerLinks(ZmqPeerSender):
                 f"member {sender:016x} sent a frame addressed to member {to:016x}, but this node is member "
                 f"{self._node_id:016x}"
             )
-        elif kind != _KIND_DAMAGE:
-            return PeerFrame(sender, kind, body, log_version)
-        elif sender in self._peers:
-            self._peers[sender].damaged_count += 1
+        else:
+            peer = self._peers.get(sender)
+            if peer is not None:
+                peer.is_too_old = log_version < LOG_VERSION_OF_PEERS_MIN
+                peer.damaged_count += kind == _KIND_DAMAGE
+            if kind != _KIND_DAMAGE:
+                return PeerFrame(sender, kind, body, log_version)
         return None
 
     def _reject(self, reason: str) -> None:

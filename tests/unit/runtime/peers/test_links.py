@@ -344,3 +344,16 @@ def test_a_damaged_frame_is_dropped_and_resets_the_link_at_both_ends(network: Ne
     wait_until(lambda: not one.receive(9) and one.link_state(2).closed_count == 1, one)
     # A closed link would make a follower suspect its leader.
     assert not one.link_state(2).is_closed
+
+
+def test_a_peer_that_is_too_old_hears_nothing_until_it_is_upgraded(network: Network) -> None:
+    urls = {1: (free_url(),), 2: (free_url(),)}
+    one, two = network.start(1, *urls[1]), network.start(2, *urls[2])
+    for each in (one, two):
+        each.set_peers(urls)
+    connect(two, 1, one)
+    network.intruder(urls[2][0]).send(header() + message(b"from 0.2.0"))
+    assert [each.log_version for each in receive(two, 1)] == [0]
+    assert not two.send(1, message(b"I am healthy"))
+    connect(one, 2, two)
+    assert two.send(1, message(b"I am healthy"))
