@@ -234,10 +234,10 @@ def without_lmdb(
     """Wrap an actor's loop function so that ``module`` calls ``open_store`` instead of opening LMDB."""
 
     def simulated_turn() -> None:
-        real, module.LmdbBackend = module.LmdbBackend, open_store
+        real, module.open_member_store = module.open_member_store, open_store
         try:
             turn()
         finally:
-            module.LmdbBackend = real
+            module.open_member_store = real
 
     return simulated_turn

@@ -22,8 +22,8 @@ ROOT = DOCS.parent
 ROOTED = re.compile(r"(?<![\w./-])(?:bench|deploy|docs|examples|tests|tools|zetcd)/[\w./*-]*[\w*]")
 #: Matches the path of a Python file, relative to any directory.
 MODULE_FILE = re.compile(r"(?<![\w./*-])[\w/]*\w\.py\b")
-#: Matches the dotted import path of a module or one of its attributes.
-DOTTED = re.compile(r"(?<![\w./-])zetcd(?:\.[A-Za-z_]\w*)+(?![\w/-])")
+#: Matches the dotted import path of a module or one of its attributes. ``zetcd.wal`` is a file's name.
+DOTTED = re.compile(r"(?<![\w./-])zetcd(?!\.wal\b)(?:\.[A-Za-z_]\w*)+(?![\w/-])")
 #: The README files of the test suites.
 SUITES = sorted([*ROOT.glob("tests/*/README.md"), *ROOT.glob("tests/simulation/*/README.md")])
 PAGES = {

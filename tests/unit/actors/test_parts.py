@@ -8,6 +8,7 @@ from zetcd.actors.actor import APPLY, RAFT, WAL
 from zetcd.actors.parts import NEVER, Part, Parts, handlers, on, on_timed
 from zetcd.errors import InvariantViolation
 from zetcd.messages.node import Drained, Hello, Propose, ReadIndex, Shutdown
+from zetcd.messages.snapshot import FilesReplaced
 from zetcd.messages.storage import Appended, LogRead, StorageAppend, StorageApply
 
 
@@ -35,7 +36,8 @@ def test_the_earliest_timer_counts():
 @pytest.mark.parametrize(
     ("address", "module", "direct"),
     [
-        (APPLY, apply_actor, {StorageApply}),
+        # Only a member with disk keys asks for its files to be replaced, and has a part for the answer.
+        (APPLY, apply_actor, {StorageApply, FilesReplaced}),
         (RAFT, raft_actor, {Appended, Propose, ReadIndex}),
         (WAL, wal_actor, {LogRead, StorageAppend}),
     ],

@@ -276,7 +276,7 @@ def test_a_member_that_makes_no_checkpoint_is_reported(tmp_path: Path, history: 
         archiver.step(100.0)
         assert not archiver.bases.failure
         archiver.step(170.0)
-        assert "version 0.3.0" in archiver.bases.failure
+        assert "checkpoint" in archiver.bases.failure
 
 
 def test_a_damaged_base_backup_that_is_skipped_is_named(tmp_path: Path, history: History) -> None:

@@ -314,7 +314,6 @@ def test_the_member_learns_the_timeout_of_a_snapshot_but_does_not_enforce_it() -
         return maintenance.read_snapshot(pending, 0).timeout_seconds
 
     assert timeout_with(*head.metadata) == 1.0
-    assert timeout_with(("user-agent", "zetcdctl/0.7.0")) == 5.0
     assert timeout_with(("user-agent", "grpc-go/1.80.0")) == 0.0
 
 

@@ -161,10 +161,10 @@ def test_a_mount_after_another_has_another_name(tmp_path: Path, kind: str) -> No
         subprocess.run(["mkfs.ext4", "-q", str(image)], check=True)
         mount = f"mount -o loop {image} {place}"
     show = textwrap.dedent(f"""
-        import pathlib, zetcd.runtime.lmdb.trust, zetcd.runtime.lmdb.trust
+        import pathlib, zetcd.runtime.lmdb.trust
         place = pathlib.Path({str(place)!r})
         print(place.stat().st_ino, zetcd.runtime.lmdb.trust.mount_of(place))
-        print(zetcd.runtime.lmdb.trust.witness(place))
+        print(zetcd.runtime.lmdb.trust.trust_token(place))
     """)
     script = f'for _ in 1 2; do {mount} || exit 77; "$0" -c "$1"; umount {place}; done'
     command = ["unshare", "--mount", "sh", "-c", script, sys.executable, show]
