@@ -31,7 +31,6 @@ from zetcd.runtime.tls.contexts import (
     server_side,
 )
 from zetcd.runtime.tls.renewal import renewals
-from zetcd.runtime.tls.revocation_lists import Revocations
 from zetcd.telemetry.rate_limited_log import RateLimitedLog
 
 _REJECTED: Final = "rejected connection on client endpoint"
@@ -176,11 +175,11 @@ class EtcdListeners:
 
     def _reread(self) -> _Certificates:
         assert self._tls is not None
-        return _read_certificates(self._config, self._tls.policy.revocations)
+        return _read_certificates(self._config, self._tls.policy)
 
     async def _close_revoked(self, admission: CertificatePolicy) -> None:
-        """Close any open connections whose certificates have been revoked."""
-        if not admission.revocations.serials:
+        """Close any open connections whose certificates have been revoked, or whose CA has been removed."""
+        if not (admission.revocations.serials or admission.authorities.removed):
             return
         for connection in (*self._server.sockets(), *self._http.sockets()):
             tls = None if connection.is_closing() else connection.get_extra_info("ssl_object")
@@ -207,7 +206,7 @@ def _user_of(connection: asyncio.Transport) -> str:
     return common_name(certificate) if certificate else ""
 
 
-def _read_certificates(config: Config, earlier: Revocations | None = None) -> _Certificates:
+def _read_certificates(config: Config, earlier: CertificatePolicy | None = None) -> _Certificates:
     """Load the TLS settings for the gRPC and HTTP listeners. Raises the same errors as `server_side`."""
     security = config.client_transport_security
     grpc = server_side(config, security, earlier=earlier)

@@ -12,6 +12,7 @@ import urllib.error
 import urllib.request
 from collections.abc import Iterator
 from dataclasses import dataclass
+from http.client import HTTPSConnection
 from pathlib import Path
 
 import grpc
@@ -248,6 +249,34 @@ def test_a_damaged_revocation_list_readmits_nobody(tmp_path: Path) -> None:
         (tmp_path / "next").replace(file)
         wait_for_finding(is_raised=True)
         assert admitted() == [good]
+
+
+def test_removing_an_authority_closes_only_its_connections(tmp_path: Path) -> None:
+    old, new, file = Authority(tmp_path, "old"), Authority(tmp_path, "new"), tmp_path / "trusted"
+    server = new.issue("server", addresses=("127.0.0.1",))
+    (arguments,), (url,) = cluster_arguments("https", size=1)
+    arguments += [f"--cert-file={server.certificate}", f"--key-file={server.key}"]
+    file.write_bytes(old.file.read_bytes() + new.file.read_bytes())
+
+    def connect(authority: Authority) -> contextlib.closing[HTTPSConnection]:
+        context, issued = client_context(new.file), authority.issue("client")
+        context.load_cert_chain(issued.certificate, issued.key)
+        return contextlib.closing(HTTPSConnection(url.partition("://")[2], context=context))
+
+    def is_served(connection: HTTPSConnection) -> bool:
+        with contextlib.suppress(OSError):
+            connection.request("GET", "/version")
+            return bool(connection.getresponse().read())
+        return False
+
+    with Member(tmp_path / "member", [*arguments, f"--trusted-ca-file={file}"]) as member:
+        member.wait_for(READY)
+        with connect(old) as stolen, connect(new) as kept:
+            assert is_served(stolen)
+            assert is_served(kept)
+            shutil.copy(new.file, file)
+            wait_until(lambda: not is_served(stolen), "the open connection is closed")
+            assert is_served(kept)
 
 
 def test_revoking_a_certificate_closes_its_open_connections(secured: Secured) -> None:

@@ -35,6 +35,7 @@ from zetcd.runtime.tls.openssl import (
     choose_issuers_by_signature,
     key_usages,
 )
+from zetcd.runtime.tls.removed_authorities import Authorities, read_authorities
 from zetcd.runtime.tls.revocation_lists import Revocations, read_revocations
 from zetcd.runtime.tls.unusable_files import UnusableFile, file_errors
 
@@ -59,6 +60,7 @@ class CertificatePolicy:
     allowed_cn: tuple[str, ...]
     allowed_hostname: tuple[str, ...]
     revocations: Revocations
+    authorities: Authorities = field(default_factory=Authorities)
 
     def refusal_of(self, connection: ssl.SSLObject) -> str:
         """Return the reason for rejecting a connection, or an empty string if it is accepted."""
@@ -71,7 +73,9 @@ class CertificatePolicy:
             return f"tls: failed to parse certificate: {error}"
 
     def is_revoked(self, connection: ssl.SSLObject) -> bool:
-        """Return whether the peer sent a certificate that has been revoked or cannot be checked for revocation."""
+        """Return whether the peer sent a certificate that has been revoked, has lost its CA, or cannot be checked."""
+        if self.authorities.has_removed(connection):
+            return True
         if self.revocations.refuses_all:
             return connection.getpeercert(binary_form=True) is not None
         revoked = self.revocations.serials
@@ -86,7 +90,7 @@ class CertificatePolicy:
             if self.revocations.refuses_all:
                 return "client-crl-file is damaged, so any certificate may be revoked; replace the file"
             if self.is_revoked(connection):
-                return "the client certificate or a CA certificate in its chain has been revoked"
+                return "the client certificate or a CA certificate in its chain has been revoked or removed"
             misuse = key_usage_refusal(connection)
             if misuse:
                 return misuse
@@ -120,9 +124,9 @@ def server_side(
     config: Config,
     security: TransportSecurity,
     protocols: Iterable[str] = CLIENT_PROTOCOLS,
-    earlier: Revocations | None = None,
+    earlier: CertificatePolicy | None = None,
 ) -> ServerSide:
-    """Return the TLS context and admission rules for a listener. On a reload, pass the ``earlier`` revocations.
+    """Return the TLS context and admission rules for a listener. On a reload, pass the ``earlier`` rules.
 
     Raises:
         OSError: a file is unreadable or invalid (`UnusableFile`), or OpenSSL rejected the configuration
@@ -146,16 +150,22 @@ def server_side(
 
 
 def certificate_policy(
-    security: TransportSecurity, earlier: Revocations | None = None
+    security: TransportSecurity, earlier: CertificatePolicy | None = None
 ) -> CertificatePolicy:
     """Return the rules for accepting client certificates. Raise the same errors as `server_side`."""
     with file_errors(security, "client_crl_file"):
-        revocations = read_revocations(security.client_crl_file).after(earlier)
+        revocations = read_revocations(security.client_crl_file)
+    with file_errors(security, "trusted_ca_file"):
+        authorities = read_authorities(security.trusted_ca_file)
+    if earlier is not None:
+        revocations = revocations.after(earlier.revocations)
+        authorities = authorities.after(earlier.authorities)
     return CertificatePolicy(
         security.requires_certificates,
         security.allowed_cn,
         security.allowed_hostname,
         revocations,
+        authorities,
     )
 
 

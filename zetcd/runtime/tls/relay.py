@@ -64,7 +64,6 @@ from zetcd.runtime.tls.peer_connector import (
 )
 from zetcd.runtime.tls.peer_hosts import PROTOCOL, PeerHosts, own_hosts
 from zetcd.runtime.tls.renewal import renewals
-from zetcd.runtime.tls.revocation_lists import Revocations
 from zetcd.telemetry.rate_limited_log import RateLimitedLog
 
 #: How long to wait for a local actor's SOCKS5 request. It normally arrives immediately.
@@ -91,7 +90,7 @@ class _Credentials:
     files: tuple[CertificateFile, ...]
 
 
-def _read_credentials(config: Config, earlier: Revocations | None = None) -> _Credentials:
+def _read_credentials(config: Config, earlier: CertificatePolicy | None = None) -> _Credentials:
     """Load the certificate files. Raise the same errors as `server_side`."""
     security = config.peer_transport_security
     server = None
@@ -226,7 +225,7 @@ class PeerRelay:
         self._warnings.warn(event, error, now, fields.get("peer", ""), **fields)
 
     def _reread(self) -> _Credentials:
-        return _read_credentials(self._config, self._credentials.policy.revocations)
+        return _read_credentials(self._config, self._credentials.policy)
 
     async def _renew_forever(self) -> None:
         async for credentials in renewals(self._files, self._reread):
@@ -237,7 +236,10 @@ class PeerRelay:
     def _close_if_revoked(self, transport: asyncio.Transport) -> None:
         tls = transport.get_extra_info("ssl_object")
         if tls is not None and self._credentials.policy.is_revoked(tls):
-            self._warn("closed a peer connection", "the peer's certificate has been revoked")
+            self._warn(
+                "closed a peer connection",
+                "the peer's certificate has been revoked, or its CA removed",
+            )
             transport.abort()
 
     # --- incoming connections ---------------------------------------------------------------------

@@ -31,9 +31,9 @@ class Revocations(NamedTuple):
     #: Whether the file has never been seen intact, so that any certificate may be revoked.
     refuses_all: bool = False
 
-    def after(self, earlier: Revocations | None) -> Revocations:
-        """Return what holds if this reading of the file follows ``earlier``, which is None at a start."""
-        if earlier is None or not self.is_damaged:
+    def after(self, earlier: Revocations) -> Revocations:
+        """Return what holds if this reading of the file follows ``earlier``."""
+        if not self.is_damaged:
             return self
         return self._replace(
             serials=self.serials | earlier.serials, refuses_all=earlier.refuses_all

@@ -172,6 +172,38 @@ def test_a_certificate_for_clients_is_asked_where_it_comes_from_and_whether_it_i
         context.term()
 
 
+@pytest.mark.parametrize("change", ["authority removed", "revoked in a damaged file"])
+def test_a_peer_that_is_no_longer_trusted_is_disconnected(tmp_path: Path, change: str) -> None:
+    old, new = Authority(tmp_path / "old", "old"), Authority(tmp_path / "new", "new")
+    own = member_certificate(old)
+    kept = new.file.read_bytes()
+    for each in (old, new):
+        each.file.write_bytes(old.file.read_bytes() + kept)
+    lists = old.revoke(tmp_path / "revoked.pem", old.issue("other").serial)
+    context: zmq.Context[zmq.Socket[bytes]] = zmq.Context()
+    here = Member(peer_security(old, own), context)
+    there = Member(
+        peer_security(new, member_certificate(new), f"client-crl-file = '{lists}'"), context
+    )
+    try:
+        with pushing(here, there, context) as push:
+            push.send(b"a")
+            assert there.raft.recv() == b"a"
+            if change == "authority removed":
+                (tmp_path / "next").write_bytes(kept)
+                (tmp_path / "next").replace(new.file)
+            else:
+                added = old.revoke(tmp_path / "next", own.serial)
+                added.write_bytes(added.read_bytes() + lists.read_bytes()[:-80])
+                added.replace(lists)
+            wait_for(there, "connections_refused")
+            assert there.relay.facts()["connections_in"] == "0"
+    finally:
+        here.close()
+        there.close()
+        context.term()
+
+
 def test_a_member_of_another_authority_is_refused_and_both_say_why(tmp_path: Path) -> None:
     authority = Authority(tmp_path / "authority")
     wrong = member_certificate(Authority(tmp_path / "other", "other"))

@@ -65,7 +65,7 @@ def test_a_reload_of_a_damaged_file_only_adds(tmp_path, lists):
     damaged = read(tmp_path, third + second[:100])
     kept = damaged.after(read(tmp_path, first + second))
     assert kept == damaged.after(kept) == ({1, 2, 3}, True, False)
-    assert damaged.after(damaged.after(None)).refuses_all
+    assert damaged.after(damaged).refuses_all
     assert read(tmp_path, first).after(damaged) == Revocations(frozenset({1}))
 
 
