@@ -74,4 +74,6 @@ def test_the_operator_manages_a_member_with_only_a_password(tmp_path, monkeypatc
                 lambda p=wrong: asyncio.run(one_pass(p)).answers[POD.name].is_denied, "a refusal"
             )
         wait_until(lists_members, "the member list, with the password")
-        assert not asyncio.run(one_pass("secret")).lacks_authentication
+        seen = asyncio.run(one_pass("secret"))
+        assert not seen.lacks_authentication
+        assert seen.answers[POD.name].verdict.members[0].peer_urls

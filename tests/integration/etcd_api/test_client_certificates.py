@@ -35,6 +35,7 @@ from tests.integration.etcd_api.auth_ways import (
 from tests.waiting import wait_until
 from zetcd.client import Client, ClientOptions
 from zetcd.client.options import TlsOptions
+from zetcd.commands.zetcdctl.main import run
 from zetcd.common.keys.curve import write_keys
 from zetcd.errors import PermissionDenied
 from zetcd.gateway.etcd.proto import auth_pb2
@@ -181,3 +182,18 @@ def test_addresses_need_a_token_or_a_certificate(scene: Scene) -> None:
         options = ClientOptions(token=who.token)
         with Client(f"http://127.0.0.1:{way.ports.plain}", options=options, timeout=60) as client:
             assert bool(client.health().members[0].peer_urls) == (who in known)
+
+
+def test_status_logs_in_to_show_addresses(scene: Scene, capfd: pytest.CaptureFixture[str]) -> None:
+    way = scene.way(Json)
+    token = way.log_in("al").token
+
+    def peer_urls(*flags: str) -> list[str]:
+        at = f"--endpoints=http://127.0.0.1:{way.ports.plain}"
+        assert run([at, *flags, "--command-timeout=60s", "status", "-w", "json"]) == 0
+        return json.loads(capfd.readouterr().out)["members"][0]["peer_urls"]
+
+    assert peer_urls("--user=al:al")
+    assert peer_urls(f"--auth-jwt-token={token}")
+    # The verdict still appears if there is no login, or if it fails.
+    assert peer_urls() == peer_urls("--user=al") == peer_urls("--user=al:wrong") == []

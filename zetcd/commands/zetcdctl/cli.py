@@ -329,6 +329,13 @@ class Cli:
         )
 
     @property
+    def would_prompt(self) -> bool:
+        """Whether a login would ask for the password."""
+        flags = self.flags
+        is_known = self._credentials or flags.auth_jwt_token or flags.password or ":" in flags.user
+        return bool(flags.user) and not is_known
+
+    @property
     def credentials(self) -> tuple[str, str]:
         """The user name and password. Prompts for the password on first access if it was not supplied."""
         if self._credentials is None:

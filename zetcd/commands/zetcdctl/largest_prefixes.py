@@ -32,8 +32,7 @@ def show_largest_prefixes(cli: Cli, verdict: Verdict) -> None:
     """Print the largest prefixes if space is low. The search is bounded by the command timeout."""
     flags = cli.flags
     is_short = any(each.code in SPACE_CODES for each in verdict.findings)
-    would_prompt = flags.user and ":" not in flags.user and not flags.password
-    if not is_short or would_prompt or verdict.writes not in (Writes.WORK, Writes.REFUSED):
+    if not is_short or cli.would_prompt or verdict.writes not in (Writes.WORK, Writes.REFUSED):
         return
     deadline = time.monotonic() + flags.command_timeout
     shown: list[ChildSize] = []

@@ -5,6 +5,7 @@ from __future__ import annotations
 import sys
 import time
 from concurrent.futures import ThreadPoolExecutor
+from contextlib import suppress
 from dataclasses import replace
 from typing import Final, NamedTuple
 
@@ -17,8 +18,18 @@ from zetcd.commands.zetcdctl.largest_prefixes import show_largest_prefixes
 from zetcd.commands.zetcdctl.printer import unsupported
 from zetcd.commands.zetcdctl.top import program_of
 from zetcd.errors import Code, NotCapable, UnknownMessage, ZetcdError
-from zetcd.health import Finding, Severity, Status, Step, Verdict, most_informed, unknown_verdict
+from zetcd.health import (
+    Finding,
+    Severity,
+    Status,
+    Step,
+    Verdict,
+    Writes,
+    most_informed,
+    unknown_verdict,
+)
 from zetcd.health.verdict import EXIT_CODES, codes
+from zetcd.health.verdict.redaction import has_hidden_text
 from zetcd.health.verdict.text import verdict_text
 from zetcd.messages.request_text import printable
 
@@ -56,6 +67,26 @@ def _query(cli: Cli, endpoint: str) -> EndpointResponse:
             isinstance(error, (NotCapable, UnknownMessage)) or error.code is Code.UNIMPLEMENTED
         )
         return EndpointResponse(endpoint, None, _NOT_ZETCD if is_foreign else str(error))
+
+
+def _with_addresses(cli: Cli, responses: list[EndpointResponse]) -> list[EndpointResponse]:
+    """Ask for the best verdict again as the user, if its output would lack addresses and a login can succeed."""
+    verdicts = [each.verdict for each in responses if each.verdict is not None]
+    if not verdicts or (cli.would_prompt and not sys.stdin.isatty()):
+        return responses
+    best, flags = most_informed(verdicts), cli.flags
+    lacks_urls = flags.write_out == "json" and not any(each.peer_urls for each in best.members)
+    can_log_in = flags.auth_jwt_token or (
+        flags.user and best.writes in (Writes.WORK, Writes.REFUSED)
+    )
+    if can_log_in and (lacks_urls or has_hidden_text(best)):
+        endpoint = next(each.endpoint for each in responses if each.verdict is best)
+        # The anonymous verdict is still an answer, and `--wait` has already judged its status.
+        with suppress(ZetcdError), cli.connect(cli.options((endpoint,))) as client:
+            if (whole := client.health()).status is best.status:
+                others = [each for each in responses if each.verdict is None]
+                return [EndpointResponse(endpoint, whole), *others]
+    return responses
 
 
 def combine_verdicts(responses: list[EndpointResponse]) -> Verdict:
@@ -121,7 +152,7 @@ def status(cli: Cli, *, check: bool, wait: float | None) -> int:
     cli.check()
     if cli.flags.write_out not in ("simple", "table", "json"):
         raise unsupported(cli.flags.write_out)
-    responses = _wait_until_healthy(cli, wait or 0.0)
+    responses = _with_addresses(cli, _wait_until_healthy(cli, wait or 0.0))
     verdict = combine_verdicts(responses)
     if cli.flags.write_out == "json":
         emit(msgspec.json.encode(verdict) + b"\n")

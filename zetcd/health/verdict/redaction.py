@@ -35,6 +35,11 @@ def without_addresses(verdict: Verdict) -> Verdict:
     )
 
 
+def has_hidden_text(verdict: Verdict) -> bool:
+    """Return whether `without_addresses` has changed a finding."""
+    return any(_ASK in each.steps for each in verdict.findings)
+
+
 def _finding(finding: Finding, names: frozenset[str]) -> Finding:
     # Steps quote no errors, but they name files and settings, which look like domains.
     hide = partial(_text, names=names, has_domains=False)

@@ -93,6 +93,9 @@ class Members:
         self._clients[pod.name] = client
         try:
             status = await self._status(client, can_log_in=bool(leader_of(verdict)))
+            if not any(each.peer_urls for each in verdict.members):
+                # The verdict hides addresses until the caller has logged in.
+                verdict = await client.health(timeout=QUERY_SECONDS)
         except ZetcdError as error:
             is_denied = isinstance(error, _DENIALS) and bool(leader_of(verdict))
             return MemberReport(verdict=verdict, error=str(error), is_denied=is_denied)
