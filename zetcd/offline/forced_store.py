@@ -12,12 +12,13 @@ from zetcd.common.revisions import Recovery
 from zetcd.core.apply.recovery import bump_entry, end_leases
 from zetcd.core.apply.standby_record import load_record
 from zetcd.core.mvcc.state import load_state
+from zetcd.errors import DiskFailed
 from zetcd.health.survivor import RecoverySource
 from zetcd.messages.raft import EntryType, LogEntry, SnapshotMetadata
 from zetcd.offline.check import store as stopped_store
 from zetcd.offline.rebuild import rebuilt_directory
-from zetcd.offline.recovery import Outcome, outcome_for
-from zetcd.offline.scratch import advise_on_full_disk
+from zetcd.offline.recovery import Outcome, outcome_at, outcome_for
+from zetcd.offline.scratch import lack_of_space
 from zetcd.offline.survey import Survey
 from zetcd.offline.temporary_store import new_applier, open_store
 from zetcd.runtime.files.checkpoints import CheckpointFiles
@@ -28,38 +29,57 @@ from zetcd.runtime.lmdb.checkpoint import LmdbSource
 
 #: An LMDB map size large enough to hold a copy of any store.
 _MAP_BYTES: Final = 1 << 40
-_ADVICE: Final = "make room for twice the size of the store, then run the command again"
+
+#: Completes a checkpoint, so that the member can use it.
+FinishCheckpoint = Callable[[], SnapshotMetadata]
 
 
-@contextmanager
 def recover_survivor(
-    survey: Survey, recovery: Recovery, recovered: LmdbBackend | None
-) -> Iterator[tuple[Outcome, LmdbBackend | None]]:
-    """Yield the outcome, and a store that has it if a log entry is not enough. The member's files stay as they are.
+    stack: ExitStack, survey: Survey, recovery: Recovery, recovered: LmdbBackend | None
+) -> tuple[Outcome, FinishCheckpoint | None]:
+    """Return the outcome, and a draft of a checkpoint that has it if a log entry is not enough.
 
-    ``recovered`` is the store with all of the member's data, if the caller has opened it.
+    A full disk must not block a recovery, so the leases stay if the store cannot be copied.
+
+    Args:
+        stack: removes an unfinished checkpoint. The member's files stay as they are until it is completed.
+        survey: the member's files.
+        recovery: what happens to the revision, the history and the leases.
+        recovered: the store with all of the member's data, if the caller has opened it.
 
     Raises:
-        MissingEncryptionKey, OSError, DiskFailed: the store must be copied, but the key or the space is missing.
+        MissingEncryptionKey, OSError, DiskFailed: the store must be copied, but the key is missing or the disk failed.
     """
-    assert survey.identity is not None
     pending = survey.log.index.log_identity.recovers_above if survey.log else 0
     if recovery.bump is None:
         recovery = recovery._replace(above=max(recovery.above, pending, *survey.revisions.values()))
     outcome = _outcome_in_place(survey, recovery, recovered)
     if outcome is not None and not outcome.has_ended_leases:
-        yield outcome, None
-        return
-    data_dir = survey.paths.data_dir
-    with ExitStack() as stack:
-        with advise_on_full_disk(data_dir / "zetcd-store", _ADVICE):
-            directory = stack.enter_context(rebuilt_directory(survey, data_dir))
-            store = open_store(directory, survey.identity, keys_of_environment(), is_restored=True)
-            stack.enter_context(closing(store))
-            outcome = _outcome(store, recovery)
-            if outcome.has_ended_leases:
-                outcome = _bump_and_end_leases(store, outcome, survey.next_term)
-        yield outcome, store if outcome.has_ended_leases else None
+        return outcome, None
+    try:
+        return _recover_copy(stack, survey, recovery)
+    except (OSError, DiskFailed) as error:
+        if lack_of_space(error) is None:
+            raise
+        outcome = outcome or _outcome_of_base(survey, recovery)
+        return outcome._replace(has_ended_leases=False, lacked_space=True), None
+
+
+def _recover_copy(
+    stack: ExitStack, survey: Survey, recovery: Recovery
+) -> tuple[Outcome, FinishCheckpoint | None]:
+    assert survey.identity is not None
+    with (
+        rebuilt_directory(survey, survey.paths.data_dir) as directory,
+        closing(
+            open_store(directory, survey.identity, keys_of_environment(), is_restored=True)
+        ) as store,
+    ):
+        outcome = _outcome(store, recovery)
+        if not outcome.has_ended_leases:
+            return outcome, None
+        outcome = _bump_and_end_leases(store, outcome, survey.next_term)
+        return outcome, stack.enter_context(draft_checkpoint(survey, store))
 
 
 def _outcome_in_place(
@@ -71,6 +91,17 @@ def _outcome_in_place(
     base = survey.recovery.base
     if base is None or base in survey.checkpoints or survey.recovery.runs:
         return None
+    return _outcome_of_base(survey, recovery)
+
+
+def _outcome_of_base(survey: Survey, recovery: Recovery) -> Outcome:
+    """Return the outcome for the state that the log continues. The log's entries then add to the revision."""
+    base = survey.recovery.base
+    if base is None:
+        return outcome_at(1, recovery)
+    if base in survey.checkpoints:
+        files, name = survey.checkpoints[base]
+        return outcome_at(files.info(name).description.revision, recovery)
     with closing(stopped_store.open_store(Path(base.path), has_values=False)) as store:
         return _outcome(store, recovery)
 
@@ -94,20 +125,18 @@ def _bump_and_end_leases(store: LmdbBackend, outcome: Outcome, term: int) -> Out
 
 
 @contextmanager
-def draft_checkpoint(
-    survey: Survey, store: LmdbBackend
-) -> Iterator[Callable[[], SnapshotMetadata]]:
+def draft_checkpoint(survey: Survey, store: LmdbBackend) -> Iterator[FinishCheckpoint]:
     """Copy ``store`` into a checkpoint, which the member cannot use until the yielded function has completed it."""
     assert survey.identity is not None
     paths, base = survey.paths, survey.recovery.base
     files = CheckpointFiles(OSFileSystem(), str(paths.checkpoint_dir), survey.identity.cluster_id)
     files.prepare()
     with ExitStack() as unfinished:
+        unfinished.callback(files.discard_draft)
         # Copying raw pages does not require the encryption key.
         draft = files.begin(
             LmdbSource(store, map_bytes=_MAP_BYTES), is_written=False, has_pages=True
         )
-        unfinished.callback(files.discard_draft)
         unfinished.callback(draft.close)
         while draft.is_copying or draft.has_slice_to_flush:
             draft.step()

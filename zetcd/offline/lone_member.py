@@ -17,7 +17,7 @@ interruption between these last two steps leaves the member unable to vote, but 
 from __future__ import annotations
 
 import socket
-from collections.abc import Callable, Mapping, Sequence
+from collections.abc import Mapping, Sequence
 from contextlib import ExitStack, closing
 from datetime import UTC, datetime
 from pathlib import Path
@@ -38,16 +38,22 @@ from zetcd.core.raft.lone_member import conf_after, other_members, sole_voter_ap
 from zetcd.core.wal.segment import parse_segment_name
 from zetcd.errors import DataDirMismatch, ForceRefused, WalCorruption, ZetcdError
 from zetcd.messages.cluster import Member
-from zetcd.messages.raft import ConfState, SnapshotMetadata
+from zetcd.messages.raft import ConfState
 from zetcd.messages.recovery import Recoverable
 from zetcd.messages.storage import StorageAppend
 from zetcd.offline.check.log_check import LogContent, Progress, no_progress
 from zetcd.offline.check.member_lock import MemberPaths
-from zetcd.offline.forced_store import draft_checkpoint, recover_survivor
+from zetcd.offline.forced_store import FinishCheckpoint, draft_checkpoint, recover_survivor
 from zetcd.offline.new_history import forced_history
 from zetcd.offline.overwritten import roll_back_to_copy
 from zetcd.offline.owner import as_owner_of
-from zetcd.offline.rebuild import loss_error, no_log, recovered_store, unaccepted_loss
+from zetcd.offline.rebuild import (
+    loss_error,
+    no_log,
+    recovered_store,
+    remove_rebuilt_stores,
+    unaccepted_loss,
+)
 from zetcd.offline.recovery import Outcome
 from zetcd.offline.survey import Survey
 from zetcd.runtime.files.damaged_files import DAMAGED_NAME, has_newer_format, set_log_aside
@@ -93,7 +99,7 @@ class _Change(NamedTuple):
     conf: ConfState
     outcome: Outcome | None
     #: Completes the checkpoint that replaces the log's entries, if there is one.
-    finish_checkpoint: Callable[[], SnapshotMetadata] | None
+    finish_checkpoint: FinishCheckpoint | None
     succeeded: Sequence[Member]
     own_urls: tuple[str, ...]
 
@@ -129,6 +135,7 @@ def force_single_member(
     with as_owner_of(owned):
         data = DataDirectory.open(paths.data_dir)
     with closing(data), ExitStack() as stack:
+        remove_rebuilt_stores(paths.data_dir)
         paths.save_store()
         survey = stack.enter_context(closing(Survey(paths, progress)))
         if survey.is_overwritten and survey.recovery.recoverable.index >= max(min_index, 1):
@@ -213,11 +220,11 @@ def _force(
         }
         _refuse_majority(conf, own, current)
         succeeded = _other_voters(conf, own, current) if adds_successors else []
-        outcome, ended = None, None
+        outcome, finish = None, None
         if not recovery.is_move:
-            outcome, ended = stack.enter_context(recover_survivor(survey, recovery, store))
-        store = ended or store
-        finish = None if store is None else stack.enter_context(draft_checkpoint(survey, store))
+            outcome, finish = recover_survivor(stack, survey, recovery, store)
+        if finish is None and store is not None:
+            finish = stack.enter_context(draft_checkpoint(survey, store))
         change = _Change(conf, outcome, finish, succeeded, moved.get(own, ()))
         _clear_repairs(survey.paths)
         _write(survey, identity, change, needs_new_log=needs_new_log)

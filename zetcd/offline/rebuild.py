@@ -12,6 +12,9 @@ import tempfile
 from collections.abc import Callable, Iterator
 from contextlib import closing, contextmanager
 from pathlib import Path
+from typing import Final
+
+import lmdb
 
 from zetcd.common.keys.encryption import keys_of_environment
 from zetcd.common.scalars import Index
@@ -23,6 +26,7 @@ from zetcd.offline.check.replay import Replay
 from zetcd.offline.check.store import open_store
 from zetcd.offline.survey import ALTERNATIVES_HINT, Survey, no_log, read_verified_log, why_untrusted
 from zetcd.runtime.lmdb.backend import LmdbBackend
+from zetcd.runtime.lmdb.failures import disk_failure
 from zetcd.runtime.lmdb.file_names import TABLES_NAME
 from zetcd.runtime.processes.stop_signals import unwind_before_dying
 
@@ -33,9 +37,12 @@ __all__ = [
     "read_verified_log",
     "rebuilt_directory",
     "recovered_store",
+    "remove_rebuilt_stores",
     "unaccepted_loss",
     "why_untrusted",
 ]
+
+_REBUILT_PREFIX: Final = "zetcd-store-"
 
 
 @contextmanager
@@ -143,15 +150,25 @@ def recovered_store(
         yield store
 
 
+def remove_rebuilt_stores(data_dir: Path) -> None:
+    """Remove the copies that killed commands have left in a data directory, which the caller has locked."""
+    for each in data_dir.glob(f"{_REBUILT_PREFIX}*"):
+        shutil.rmtree(each, ignore_errors=True)
+
+
 @contextmanager
 def rebuilt_directory(survey: Survey, scratch: Path) -> Iterator[Path]:
     """Build the recovered store in a temporary directory below ``scratch``."""
     with (
         unwind_before_dying(),
-        tempfile.TemporaryDirectory(prefix="zetcd-store-", dir=scratch) as name,
+        tempfile.TemporaryDirectory(prefix=_REBUILT_PREFIX, dir=scratch) as name,
     ):
-        _build(survey, Path(name))
-        yield Path(name)
+        try:
+            _build(survey, Path(name))
+            yield Path(name)
+        except lmdb.Error as error:
+            # LMDB reports a full disk as EIO, and only a write to its file can tell the two apart.
+            raise disk_failure(error, Path(name, TABLES_NAME)) or error  # noqa: B904 - it has its cause
 
 
 def _build(survey: Survey, directory: Path) -> None:

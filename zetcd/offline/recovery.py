@@ -29,6 +29,8 @@ class Outcome(NamedTuple):
     has_ended_leases: bool = False
     #: The number of keys whose leases can no longer be renewed.
     expiring_keys: int = 0
+    #: Whether there was no room to copy the store, so that any leases can still be renewed.
+    lacked_space: bool = False
 
     @property
     def known(self) -> Revision:
@@ -45,6 +47,12 @@ class Outcome(NamedTuple):
         notes = [f"the revision rises from {self.revision} to {start} and {effect}"]
         if self.has_ended_leases:
             notes.append(_lease_note(self.expiring_keys))
+        if self.lacked_space:
+            notes.append(
+                "the disk has no room for two copies of the store, so old leases can still be renewed, and a client "
+                "may believe that it holds a lost lock. Restart the clients that hold locks, or end their leases "
+                "with zetcdctl lease list and zetcdctl lease revoke"
+            )
         if can_repeat:
             notes.append(
                 "for a planned move, which loses no write, restore every member with --bump-revision 0 instead. "
@@ -79,14 +87,19 @@ def outcome_for(transaction: ReadTransaction, recovery: Recovery) -> Outcome:
     Raises:
         InvalidArgument: the revision would overflow.
     """
-    revision = load_state(transaction).current_revision
+    outcome = outcome_at(load_state(transaction).current_revision, recovery)
+    return outcome._replace(has_ended_leases=bool(outcome.increase) and has_leases(transaction))
+
+
+def outcome_at(revision: Revision, recovery: Recovery) -> Outcome:
+    """Like `outcome_for`, but for a store at ``revision`` that keeps its leases."""
     increase = recovery.increase(revision, time.time())
     if revision + increase > _REVISION_MAX:
         raise InvalidArgument(
             f"adding {increase} to revision {revision} would exceed the maximum revision, {_REVISION_MAX}; pass a "
             "smaller --bump-revision"
         )
-    return Outcome(recovery, revision, increase, bool(increase) and has_leases(transaction))
+    return Outcome(recovery, revision, increase)
 
 
 def recover_restored(backend: Backend, recovery: Recovery) -> Outcome:

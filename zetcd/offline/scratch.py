@@ -50,9 +50,14 @@ def advise_on_full_disk(directory: Path, advice: str) -> Iterator[None]:
         failure = (
             disk_failure(error, directory / TABLES_NAME) if isinstance(error, lmdb.Error) else error
         )
-        # Compiled code records only the context of ``raise ... from``.
-        cause = None if failure is None else failure.__cause__ or failure.__context__
-        if isinstance(cause, OSError) and is_out_of_space(cause):
-            reason = os.strerror(cause.errno or errno.ENOSPC)
-            raise DiskFailed(f"{reason} in {directory.parent}; {advice}") from cause
-        raise
+        if (cause := lack_of_space(failure)) is None:
+            raise
+        reason = os.strerror(cause.errno or errno.ENOSPC)
+        raise DiskFailed(f"{reason} in {directory.parent}; {advice}") from cause
+
+
+def lack_of_space(error: Exception | None) -> OSError | None:
+    """Return ``error`` or its cause if that is a full disk, and None otherwise."""
+    # Compiled code records only the context of ``raise ... from``.
+    cause = error.__cause__ or error.__context__ if isinstance(error, DiskFailed) else error
+    return cause if isinstance(cause, OSError) and is_out_of_space(cause) else None

@@ -2,7 +2,10 @@
 
 from __future__ import annotations
 
+import os
 import socket
+import subprocess
+import sys
 from contextlib import closing
 from pathlib import Path
 
@@ -31,12 +34,15 @@ from zetcd.errors import DataDirMismatch, ExitCode, ForceRefused, NothingToResto
 from zetcd.messages.cluster import Member
 from zetcd.messages.kv import PutRequest
 from zetcd.messages.lease import LeaseGrantRequest
-from zetcd.messages.raft import ConfState, LogIdentity
+from zetcd.messages.raft import ConfState, HardState, LogIdentity
+from zetcd.messages.storage import StorageAppend
 from zetcd.offline.check import CheckOptions, CheckResult, check_member
 from zetcd.offline.lone_member import ForcedCluster, force_single_member
 from zetcd.offline.rebuild import open_recoverable_data
 from zetcd.runtime.files.durable import OSFileSystem
 from zetcd.runtime.files.history_file import read_history
+from zetcd.runtime.files.log_options import LogOptions
+from zetcd.runtime.files.log_storage import open_log
 from zetcd.runtime.files.runtime_directory import DataDirectory
 
 NOW = 1_800_000_000
@@ -183,12 +189,14 @@ def test_the_command_says_what_it_did(tmp_path: Path, capsys: pytest.CaptureFixt
     assert "already the only member of its cluster; no changes were made" in capsys.readouterr().out
 
 
-def leased(tmp_path: Path, applied: int) -> MemberFiles:
-    """Return a survivor at revision 18 whose last two entries take a lock."""
+def leased(tmp_path: Path, applied: int, *more: PutRequest) -> MemberFiles:
+    """Return a survivor that takes a lock at revision 18, and then writes ``more``."""
     log = log_of(*MEMBERS)
     log += [entry(20, LeaseGrantRequest(60, 7)), entry(21, PutRequest(b"lock", lease=7))]
+    log += [entry(index, each) for index, each in enumerate(more, 22)]
     files = files_of(tmp_path, log)
-    files.write_store(log[:applied])
+    if applied:
+        files.write_store(log[:applied])
     return files
 
 
@@ -208,6 +216,50 @@ def test_any_bump_ends_the_leases(tmp_path: Path, applied: int, bump: int) -> No
     assert members_of(files) == ConfState((MEMBER_ID,))
     assert revision_and_ended_leases(files, tmp_path) == (18 + bump, [bool(bump)])
     assert check_member(files.paths).verdict is not CheckResult.CORRUPT
+
+
+#: Forces the member in $1 on a file system with $2 KiB of free space, and then copies the result back.
+ON_A_FULL_DISK = """
+mkdir small && mount -t tmpfs -o size=200m none small || exit 77
+cp -a --sparse=never "$1" small/member && rm -r "$1" || exit 1
+fallocate -l $(($(df -k --output=avail small | tail -n 1) - $2))K small/filler
+"$3" force-new-cluster --data-dir small/member --bump-revision 1000 && cp -a small/member "$1"
+"""
+
+
+@pytest.mark.slow
+@pytest.mark.parametrize(
+    ("applied", "free_kib", "ends_leases"),
+    [(22, 100, False), (22, 1_600, False), (5, 600, False), (0, 100, False), (22, 100_000, True)],
+)
+def test_a_full_disk_blocks_no_recovery(
+    tmp_path: Path, applied: int, free_kib: int, ends_leases: bool
+) -> None:
+    files = leased(tmp_path, applied, PutRequest(b"large", os.urandom(1 << 20)))
+    # The log of a real member has room for the batch.
+    options = LogOptions(cluster_id=CLUSTER_ID, member_id=MEMBER_ID, segment_bytes=1 << 20)
+    with closing(open_log(OSFileSystem(), str(files.paths.wal_dir), options)) as log:
+        log.append([StorageAppend(hard_state=HardState(1, 0, 11))])
+    program, data_dir = Path(sys.executable).with_name("zetcdutl"), files.paths.data_dir
+    command = ["unshare", "--mount", "sh", "-c", ON_A_FULL_DISK, "sh", data_dir, str(free_kib)]
+    done = subprocess.run(
+        [*command, program], cwd=tmp_path, capture_output=True, text=True, check=False
+    )
+    if done.returncode == 77 or done.stderr.startswith("unshare:"):
+        pytest.skip(f"mounting is not allowed here: {done.stderr.strip()}")
+    assert done.returncode == 0, done.stderr
+    assert ("can still be renewed" in done.stderr) != ends_leases
+    assert members_of(files) == ConfState((MEMBER_ID,))
+    assert revision_and_ended_leases(files, tmp_path) == (1019, [ends_leases])
+
+
+@pytest.mark.slow
+def test_the_copy_that_a_killed_command_has_left_is_removed(tmp_path: Path) -> None:
+    files = leased(tmp_path, 21)
+    (left := files.paths.data_dir / "zetcd-store-killed").mkdir()
+    (left / "data.mdb").write_bytes(b"values")
+    force_single_member(files.paths)
+    assert not left.exists()
 
 
 @pytest.mark.slow
