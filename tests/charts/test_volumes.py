@@ -379,6 +379,48 @@ def test_found_beside_does_not_cover_a_later_cluster_with_the_same_id(new_pods, 
     assert found_and_lose(first) != first
 
 
+def test_a_restore_that_was_left_in_the_values_does_not_replace_later_data(new_pods, tmp_path):
+    backup = BACKUP | {"every": 1, "proveEvery": ""}
+    pods = new_pods("main", replicas=1, backup=backup)
+
+    def start(**values):
+        pods.lose(0)
+        pods.install(**{"replicas": 1, "backup": backup} | values)
+        pods.start(0, "restore")
+
+    def serve(value):
+        pods.run(0)
+        pods.await_ready()
+        found = pods.type("zetcdctl", "get", "key", "--print-value-only")
+        pods.type("zetcdctl", "put", "key", value)
+        pods.await_archived(value)
+        return found
+
+    start()
+    serve("old")
+    pods.lose(0)
+    (tmp_path / "main/prod").rename(tmp_path / "main/old")
+    old = {"archive": "old"}
+    start(restore=old)
+    assert serve("new") == "old\n"
+
+    start(restore=old)
+    pods.await_log(0, "may be outdated")
+    assert not (pods.volume(0) / "data").exists()
+    newest, names = re.search(r"cluster to (\S+)\. .*foundBeside: (\[.*\])", pods.log(0)).groups()
+    start(restore=old, foundBeside=json.loads(names))
+    pods.await_prepared(0)
+    start(restore={"archive": "prod", "cluster": newest})
+    assert serve("newer") == "new\n"
+
+    (record := tmp_path / "main/founded/served").parent.mkdir()
+    record.touch()
+    start(restore=old, backup={"claim": "archive"})
+    pods.await_log(0, "patch configmap main-founded")
+    record.unlink()
+    pods.await_prepared(0)
+
+
 def test_ephemeral_members_start_again_when_most_have_lost_their_data(new_pods):
     pods = new_pods("events", storage={"ephemeral": True})
     for number in pods.numbers:

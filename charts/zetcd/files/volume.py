@@ -6,7 +6,7 @@ The script has no dependencies beyond those in every zetcd image.
     supervise POD PLAN COMMAND...            run a member without a volume, and empty it when most have lost their data
 
 PLAN is a JSON object. `members` maps each pod to its metrics address, `archive` and `foundBeside` are the chart's
-`backup.to` and `foundBeside` values, and `snapshot` is a file to wait for.
+`backup.to` and `foundBeside` values, `snapshot` is a file to wait for, and `configMap` is that of founded.py, if any.
 """
 
 import http.client
@@ -30,6 +30,8 @@ CHECKS = 10
 POINT = re.compile(
     r"--cluster [-0-9a-f]+ --to-entry \d+( --to-revision \d+)?( --bump-revision \d+)?"
 )
+NEW_CLUSTER = re.compile(r"of the new cluster ([0-9a-f]+)")
+RECORD = Path("/etc/zetcd/founded/served")
 
 
 def say(text):
@@ -108,9 +110,48 @@ class Volume:
 
     def earlier_clusters(self):
         """Return the reason why an empty cluster must not be bootstrapped, if there is one."""
+        url, (archives, error) = self.plan["archive"], self.served_clusters()
+        if error:
+            return f"Waiting until the archive can be checked for existing clusters: {error}"
+        names = [lasting_name(each) for each in archives]
+        if set(names) <= set(self.plan["foundBeside"]):
+            return ""
+        return (
+            f"Waiting: this volume is empty, no member is serving, and {url} has an earlier cluster. "
+            f"If all volumes are lost, set restore.archive, or foundBeside: {json.dumps(names)} to start empty. "
+            "Then upgrade the release, and delete its pods."
+        )
+
+    def later_data(self, command, cluster_id):
+        """Return the reason why a restore may be left over from before the cluster served, if there is one."""
+        url, accepted = self.plan["archive"], self.plan["foundBeside"]
+        outdated = "Waiting: `restore` may be outdated, because"
+        if not url:
+            return RECORD.exists() and (
+                f"{outdated} this release has served before. To restore that point anyway: kubectl -n "
+                f"""{os.environ["POD_NAMESPACE"]} patch configmap {self.plan["configMap"]} -p '{{"data":null}}'"""
+            )
+        # An archive that cannot be read must not block a restore from another one.
+        own = [e for e in self.served_clusters()[0] if int(e["cluster_id"], 16) == cluster_id]
+        if not own or (newest := lasting_name(own[-1])) in accepted:
+            return ""
+        options = dict(each.partition("=")[::2] for each in command)
+        wanted = options.get("--cluster", "").lower().lstrip("0")
+        names = ("", own[-1]["cluster_id"], own[-1]["name"], newest)
+        if options["--from"] == url and wanted in [each.lstrip("0") for each in names]:
+            return ""
+        return (
+            f"{outdated} this release has archived other data in {url}. To restore those, set restore.archive to "
+            f"the value of backup.to, and restore.cluster to {own[-1]['name']}. To restore the requested point "
+            f"anyway, set foundBeside: {json.dumps([*accepted, newest])}. "
+            "Then upgrade the release, and delete its pods."
+        )
+
+    def served_clusters(self):
+        """Return the clusters in `backup.to` that have been in use, each from old to new, and any error."""
         url = self.plan["archive"]
         if url.startswith("/") and not Path(url).exists():
-            return ""
+            return [], ""
         listed = subprocess.run(
             ["zetcd", "backup", "list", url, "--json"],
             env=os.environ | {"ZETCD_BACKUP_WRITE_CHECK": "1"},
@@ -119,15 +160,8 @@ class Volume:
             check=False,
         )
         if listed.returncode:
-            return f"Waiting until the archive can be checked for existing clusters: {listed.stderr.strip()}"
-        names = [lasting_name(each) for each in json.loads(listed.stdout) if self.has_served(each)]
-        if set(names) <= set(self.plan["foundBeside"]):
-            return ""
-        return (
-            f"Waiting: this volume is empty, no member is serving, and {url} has an earlier cluster. "
-            f"If all volumes are lost, set restore.archive, or foundBeside: {json.dumps(names)} to start empty. "
-            "Then upgrade the release, and delete its pods."
-        )
+            return [], listed.stderr.strip() or f"exit code {listed.returncode}"
+        return list(filter(self.has_served, json.loads(listed.stdout))), ""
 
     def has_served(self, archive):
         """Return whether an archive belongs to a cluster that has been in use.
@@ -150,7 +184,9 @@ class Volume:
         # Reuse the restore point from an interrupted attempt, because other members may already have it.
         earlier, _, point = (file.read_text() if file.exists() else "").partition("\n")
         point = point if earlier == json.dumps(command) else ""
-        reached = restore(at(point, command))
+        reached, cluster_id = restore(at(point, command))
+        if not point:
+            self.wait(lambda: self.later_data(command, cluster_id))
         point = point or reached
         with file.with_suffix(".new").open("w") as new:
             new.write(f"{json.dumps(command)}\n{point}")
@@ -235,18 +271,22 @@ def at(point, command):
 
 
 def restore(command):
-    """Restore into the `restoring` directory, and return the options that identify the restore point."""
+    """Restore into the `restoring` directory, and return the options that identify the point, and the cluster id."""
     remove("restoring")
-    point = ""
+    point, cluster_id = "", 0
     with subprocess.Popen(
-        [*command, "--data-dir=restoring"], stderr=subprocess.PIPE, text=True
+        [*command, "--data-dir=restoring"],
+        stdout=subprocess.PIPE,
+        stderr=subprocess.STDOUT,
+        text=True,
     ) as process:
-        for line in process.stderr:
+        for line in process.stdout:
             say(line.rstrip())
             point = found[0] if (found := POINT.search(line)) else point
+            cluster_id = int(found[1], 16) if (found := NEW_CLUSTER.search(line)) else cluster_id
     if process.returncode:
         sys.exit(process.returncode)
-    return point
+    return point, cluster_id
 
 
 def offer(port, point):

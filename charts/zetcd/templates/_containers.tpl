@@ -66,6 +66,9 @@ volumeMounts:
 {{- if .Values.backup.claim }}
 - {name: backups, mountPath: /backup}
 {{- end }}
+{{- if include "zetcd.foundedName" . }}
+- {name: zetcd-founded, mountPath: /etc/zetcd/founded, readOnly: true}
+{{- end }}
 {{- if .Values.backup.identity.name }}
 - {name: identity, mountPath: /etc/zetcd/identity, readOnly: true}
 {{- end }}
@@ -90,7 +93,7 @@ command:
 {{- define "zetcd.volumeCommand" -}}
 {{- $ := first . }}
 {{- $members := include "zetcd.metricsAddresses" $ | fromJson }}
-{{- $plan := dict "members" $members "archive" $.Values.backup.to "foundBeside" ($.Values.foundBeside | default list) "snapshot" (last .) -}}
+{{- $plan := dict "members" $members "archive" $.Values.backup.to "foundBeside" ($.Values.foundBeside | default list) "snapshot" (last .) "configMap" (include "zetcd.foundedName" $) -}}
 workingDir: /var/lib/zetcd
 {{ include "zetcd.command" $ }}
 {{- include "zetcd.literally" (list "python3" "-I" "-c" ($.Files.Get "files/volume.py") (index . 1)) }}
