@@ -84,6 +84,8 @@ class ArchiveListing(msgspec.Struct, frozen=True):
     #: The archive's history id, or an empty string if none is recorded.
     history_id: str = ""
     keys: tuple[RequiredKeys, ...] = ()
+    #: When the history was first archived, in UTC, or an empty string if unknown. Pruning does not change it.
+    began_time: str = ""
 
 
 def list_archive(
@@ -142,6 +144,7 @@ def describe(
         ),
         name=archive.name,
         history_id=record.history_id if record else "",
+        began_time=time_text(record.began_ms) if record and record.began_ms else "",
     )
 
 

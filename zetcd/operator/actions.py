@@ -118,6 +118,8 @@ class CreateCheck(Action, frozen=True):
     incarnation: str
     #: The history to leave out; see `Served.history`.
     own: str = ""
+    #: Also leave out the histories that began before this time in UTC.
+    since: str = ""
 
 
 class DisableBootstrap(Action, frozen=True):

@@ -70,11 +70,11 @@ _RESTORE_ONCE: Final = (
     f'{{ rm -rf {paths.DATA_PATH} && "$@" && sync && touch restored; }}'
 )
 #: A script that lists an archive's most recently modified clusters and their modification times. It lists only as many
-#: clusters as fit in a termination message. The arguments are the termination message file, the archive location and
-#: `CreateCheck.own`.
+#: clusters as fit in a termination message. The arguments are the termination message file, the archive location,
+#: `CreateCheck.own` and `CreateCheck.since`.
 LIST_ARCHIVE: Final = """\
 import json, os, subprocess, sys
-_, result, place, own = sys.argv
+_, result, place, own, since = sys.argv
 if "://" not in place:
     os.makedirs(place, exist_ok=True)
 os.environ["ZETCD_BACKUP_WRITE_CHECK"] = "1"
@@ -86,6 +86,8 @@ found = [
     for each in json.loads(listed.stdout)
     if each["bases"] or each["restorable"] or each["damage"]
     if not own.startswith("%x-%s" % (int(each["cluster_id"], 16), each["history_id"]))
+    if not any("" < part["first_time"] < since for part in each["restorable"])
+    if not "" < each.get("began_time", "") < since
 ]
 with open(result, "w") as file:
     json.dump({name: time for time, name in sorted(found)[-60:]}, file)
@@ -279,7 +281,8 @@ def check_pod(owner: Owner, order: CreateCheck) -> Json:
     pod = _Pod(owner, order.template, Claim(name="", member="", incarnation=order.incarnation))
     place = pod.mounted_path(backup.to, backup.claim)
     pod.configure_backup(None, backup)
-    command = ["python3", "-I", "-c", LIST_ARCHIVE, "/dev/termination-log", place, order.own]
+    command = ["python3", "-I", "-c", LIST_ARCHIVE, "/dev/termination-log", place]
+    command += [order.own, order.since]
     job = pod.container(MAIN_CONTAINER, command, backup.credentials)
     return pod.job(owner.names.check, ARCHIVE_CHECK, job)
 

@@ -52,6 +52,8 @@ class Model:
         self.served: History | None = None
         #: Maps each archived history to the time of its latest change.
         self.archived: dict[History, float] = {}
+        #: Maps each archived history to the time of its first change.
+        self.began: dict[History, float] = {}
         #: The UIDs of pods restored by a backup tool. Nothing prevents these pods from running until they are
         #: explicitly stopped.
         self.copied_pods: set[str] = set()
@@ -148,6 +150,7 @@ class Model:
             is_ready = is_ready and not disk.repair_seconds
             if is_ready and self.spec.backup and pod.uid not in self.copied_pods:
                 self.archived[disk.history] = self.now
+                self.began.setdefault(disk.history, self.now)
             if is_ready != pod.is_ready:
                 self.change(pod.name, is_ready=is_ready, since=self.now)
 
@@ -226,6 +229,7 @@ class Model:
             self.name_in_archive(each): timestamp(int(time))
             for each, time in self.archived.items()
             if f"{each.cluster_id:x}-{each.id:016x}" != order.own
+            if timestamp(int(self.began.get(each, time))) >= order.since
         }
         self.change(pod.name, is_finished=True, exit_code=0, archived=found)
 

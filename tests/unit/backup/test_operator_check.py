@@ -10,6 +10,7 @@ from tests.unit.backup.archives import days_of, in_folder
 from tests.unit.backup.history import CLUSTER
 from tests.unit.operator.sample_objects import OWNER, as_the_kubelet_runs_it, stored
 from zetcd.backup.repository import ArchiveKeys
+from zetcd.core.archive.manifests import HistoryRecord
 from zetcd.operator import manifests
 from zetcd.operator.actions import CreateCheck
 from zetcd.operator.effects import facts
@@ -18,9 +19,11 @@ from zetcd.operator.spec import Backup, Template
 pytestmark = pytest.mark.slow
 
 
-def checked(tmp_path, backup, own=""):
+def checked(tmp_path, backup, own="", since=""):
     """Run the pod's command, and return the termination status as the operator would see it."""
-    pod = manifests.check_pod(OWNER, CreateCheck(Template("0.3.0", 1, backup=backup), "z1", own))
+    pod = manifests.check_pod(
+        OWNER, CreateCheck(Template("0.3.0", 1, backup=backup), "z1", own, since)
+    )
     (container,), message = pod["spec"]["containers"], tmp_path / "message"
     message.write_text("")
     command = [
@@ -43,6 +46,11 @@ def test_it_tells_an_empty_archive_from_a_full_one_and_from_one_that_cannot_be_r
     assert checked(tmp_path, backup).archived == {f"{CLUSTER:016x}": "1970-01-06T12:00:00Z"}
     assert checked(tmp_path, backup, f"{CLUSTER:x}-0123456789abcdef").archived == {}
     assert checked(tmp_path, backup, f"{CLUSTER + 1:x}-0123456789abcdef").archived
+    assert checked(tmp_path, backup, since="1970-01-01T00:00:00Z").archived
+    assert checked(tmp_path, backup, since="1970-01-06T11:00:00Z").archived == {}
+    in_folder(tmp_path, ArchiveKeys()).records.claim(HistoryRecord("0123456789abcdef", 1_000))
+    assert checked(tmp_path, backup, since="1970-01-01T00:00:01Z").archived
+    assert checked(tmp_path, backup, since="1970-01-01T00:00:02Z").archived == {}
     failed = checked(tmp_path, Backup("nonsense://archive"))
     assert (failed.is_finished, failed.archived) == (True, None)
     assert "nonsense://archive" in failed.error

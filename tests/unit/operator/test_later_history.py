@@ -5,6 +5,7 @@ from msgspec.structs import replace
 
 from tests.simulation.operator import faults, gitops
 from tests.simulation.operator.run import check_reached
+from tests.simulation.operator.store import History
 from tests.unit.operator.runs import DAY, actions_until, actions_within, lose_quorum, ready
 from zetcd.operator import actions as a
 from zetcd.operator.spec import Point, Restore, Source
@@ -90,6 +91,16 @@ def test_a_cluster_that_is_up_to_date_starts_after_one_check_whatever_was_archiv
     run.passes(60)
     stop_everything(run)
     assert len(actions_until(run, kind=a.CreateCheck)) == 1
+    check_reached(run)
+
+
+def test_a_cluster_that_shares_the_archive_keeps_no_member_down():
+    run = ready()
+    model, other = run.model, History(999, 999, {})
+    model.began[other] = model.now - DAY
+    stop_everything(run)
+    model.archived[other] = model.now + 60
+    run.settle()
     check_reached(run)
 
 

@@ -69,7 +69,11 @@ def run_check(cluster: Cluster) -> Step | None:
     if served is None or not _is_checking(cluster, served, cluster.waits.patience):
         return None if pod is None else step(State.UPDATING, "", DeletePod(pod))
     if pod is None:
-        create = CreateCheck(cluster.template, cluster.record.incarnation, served.history)
+        incarnation = cluster.record.incarnation
+        # Only kept volumes let an older history return. Without them, it is another cluster's that shares the archive.
+        has_kept = any(each.incarnation != incarnation for each in cluster.world.claims)
+        since = "" if has_kept else timestamp(int(served.time))
+        create = CreateCheck(cluster.template, incarnation, served.history, since)
         return step(State.UPDATING, "", create)
     return None
 
