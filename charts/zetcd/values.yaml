@@ -111,7 +111,8 @@ restore:
   # URL of the archive, or its directory on the claimed volume. The claim, credentials and identity settings are
   # taken from `backup`.
   archive: ""
-  # Set at most one of revision, time and mark. By default, the latest point in the archive is restored.
+  # Set at most one of revision, time and mark. By default, the latest point in the archive is restored. If a gap
+  # prevents that, the restore container fails, and its log names the revision to set here.
   revision: 0
   time: ""
   mark: ""

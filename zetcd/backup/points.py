@@ -4,8 +4,9 @@ from __future__ import annotations
 
 from bisect import bisect_right
 from collections.abc import Iterator, Sequence
+from contextlib import suppress
 from dataclasses import dataclass
-from typing import Final
+from typing import Final, NamedTuple
 
 from zetcd.backup.repository import StoredArchive
 from zetcd.common.scalars import Index, Revision
@@ -40,6 +41,27 @@ class RestoreTarget:
     index: Index = 0
 
 
+class Shortfall(NamedTuple):
+    """Why the last restorable point is not the latest state that was asked for."""
+
+    #: The revision at that point, or 0 if only a replay can tell.
+    revision: Revision
+    #: How far the archive goes beyond the gap.
+    end: str
+    #: The command that asked, if it is known.
+    command: str
+
+    def refuse(self, replayed: Revision = 0) -> None:
+        """Raise `NotArchived` with the way to accept the loss, as soon as the revision is known."""
+        if revision := replayed or self.revision:
+            option = f"--to-revision {revision}"
+            command = f"\n  {self.command} {option}" if self.command else ""
+            raise NotArchived(
+                f"a segment is missing, so a restore ends at revision {revision}, but the archive continues to "
+                f"{self.end}. To accept the loss of the later changes, try again with {option}{command}"
+            )
+
+
 @dataclass(frozen=True, slots=True)
 class RestorePoint:
     """A point in the archive that the store can be restored to."""
@@ -50,6 +72,8 @@ class RestorePoint:
     revision: Revision | None = None
     #: A message to show the user about this restore point.
     note: str = ""
+    #: If this is set, the point must not be restored.
+    shortfall: Shortfall | None = None
 
     @property
     def token(self) -> str:
@@ -58,9 +82,15 @@ class RestorePoint:
 
 
 def find(
-    archive: StoredArchive, target: RestoreTarget, contents: Contents | None = None
+    archive: StoredArchive,
+    target: RestoreTarget,
+    contents: Contents | None = None,
+    *,
+    command: str = "",
 ) -> RestorePoint:
-    """Resolve a target to a restore point in the archive. Pass ``contents`` to reuse a complete listing.
+    """Resolve a target to a restore point in the archive.
+
+    Pass ``contents`` to reuse a complete listing, and the user's ``command`` to have it repeated in a `Shortfall`.
 
     Raises:
         NotArchived: the target is not in the archive. The error message lists what can be restored.
@@ -82,8 +112,36 @@ def find(
     route = max(restore_chains(contents), key=lambda each: (each.last, each.first), default=None)
     if route is None:
         raise NotArchived("the archive has no base backup yet")
+    newest = contents.newest
+    if newest is None or not is_broken(contents):
+        return RestorePoint(route, route.last)
+    revision = 0
+    with suppress(CorruptArchive):
+        known = newest_known(archive, route)
+        revision = known.revision if known.index == route.last else 0
     note = "a segment is missing from the archive, so the last state before the gap is used"
-    return RestorePoint(route, route.last, note=note if is_broken(contents) else "")
+    shortfall = Shortfall(revision, _end_of(archive, newest), command)
+    return RestorePoint(route, route.last, note=note, shortfall=shortfall)
+
+
+def newest_known(archive: StoredArchive, route: RestoreChain) -> Timestamp:
+    """Return the latest entry of ``route`` whose revision is known without performing a restore."""
+    for segment in reversed(route.segments):
+        for known in reversed(archive.description(segment).marks):
+            if known.revision and known.index >= route.first:
+                return known
+    return Timestamp(
+        0, 0, route.first, 1 if route.base is None else archive.revision_of(route.base)
+    )
+
+
+def _end_of(archive: StoredArchive, segment: SegmentName) -> str:
+    entry = f"log entry {segment.last}"
+    try:
+        last = archive.description(segment).marks[-1]
+    except (CorruptArchive, ArchiveMismatch, FileNotFoundError):
+        return entry
+    return f"{f'revision {last.revision}' if last.revision else entry} at {time_text(last.wall_ms)}"
 
 
 def _at_revision(

@@ -18,7 +18,7 @@ from typing import Final, NamedTuple
 
 from zetcd.backup.listing import list_ranges
 from zetcd.backup.member_files import restored_checkpoint
-from zetcd.backup.points import RestorePoint, RestoreTarget, find
+from zetcd.backup.points import RestorePoint, RestoreTarget, find, newest_known
 from zetcd.backup.replay import ArchiveReplay, Progress, disk_keys
 from zetcd.backup.repository import StoredArchive
 from zetcd.backup.restore import replay_to_point
@@ -107,12 +107,13 @@ def _await_catch_up(
     reason, counted = "", Timestamp(0, 0, 0)
     for left in reversed(range(int(live.timeout / _PAUSE_SECONDS) + 1)):
         end = find(archive, RestoreTarget())
-        known = _newest_known(archive, end)
+        known = newest_known(archive, end.route)
         if known.revision < live.revision and known.index < end.index:
             # The member did not report a revision for the latest entries, so the only way to find it is to restore
             # them.
             if not counted.index or (not left and counted.index != end.index):
-                with _trial_restore(archive, end, scratch, progress) as replay:
+                last = RestorePoint(end.route, end.index)
+                with _trial_restore(archive, last, scratch, progress) as replay:
                     counted = Timestamp(0, 0, end.index, replay.state.current_revision)
             known = max(known, counted, key=lambda each: each.index)
         reason = f"the archive ends at revision {known.revision}, but the cluster is at revision {live.revision}"
@@ -136,18 +137,6 @@ def _await_catch_up(
     raise NotArchived(
         f"{reason}; gave up after waiting {live.timeout:g} s. Make sure that the archiver (zetcd backup run) is "
         "running for this cluster, and check the archiver's log"
-    )
-
-
-def _newest_known(archive: StoredArchive, end: RestorePoint) -> Timestamp:
-    """Return the latest entry up to ``end`` whose revision is known without performing a restore."""
-    route = end.route
-    for segment in reversed(route.segments):
-        for known in reversed(archive.description(segment).marks):
-            if known.revision and known.index >= route.first:
-                return known
-    return Timestamp(
-        0, 0, route.first, 1 if route.base is None else archive.revision_of(route.base)
     )
 
 

@@ -39,7 +39,7 @@ def restore(
 
     Raises:
         DataDirMismatch: the directory is unusable or not empty.
-        NotArchived: the archive ends before the requested revision.
+        NotArchived: the archive ends before the requested revision, or has a gap before its latest state.
         CorruptArchive, ArchiveMismatch: the archive is unusable.
         OSError: the disk has failed or is full, or the archive is unreachable.
     """
@@ -65,6 +65,8 @@ def replay_to_point(
     archive: StoredArchive, point: RestorePoint, directory: Path, progress: Progress
 ) -> ArchiveReplay:
     """Rebuild the store as of a restore point, in an empty directory. Raises the same errors as `restore`."""
+    if point.shortfall is not None:
+        point.shortfall.refuse()
     route, replay = begin_restore(archive, point, directory, progress)
     try:
         groups = (segment.entries for segment in archive.segments(route, point.index))
@@ -148,6 +150,8 @@ def annotate_last_good(replay: ArchiveReplay, wanted: Revision | None = None) ->
 
 def _check_end(replay: ArchiveReplay, point: RestorePoint, *, is_whole: bool) -> None:
     reached = replay.state.current_revision
+    if point.shortfall is not None:
+        point.shortfall.refuse(reached)
     if point.revision is not None and reached < point.revision:
         if not is_whole:
             raise NotArchived(

@@ -262,6 +262,8 @@ def _plan_restore(
     secret = recovery.read_archived_secret(store, own[-1], order.recovery_file)
     _require_stopped(access, order)
     point, above = _find_point(archive, order, there), catalog.highest_revision(there)
+    if point.shortfall is not None:
+        point.shortfall.refuse()
 
     def make_data() -> None:
         host.write(host.directory / _SELECTION_NAME, order.selection, FileMode.ADMINISTRATOR)

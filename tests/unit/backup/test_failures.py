@@ -34,7 +34,7 @@ from zetcd.core.checkpoint.checkpoint_format import (
     encode_description,
     encode_trailer,
 )
-from zetcd.errors import CorruptArchive
+from zetcd.errors import CorruptArchive, NotArchived
 from zetcd.messages.kv import PutRequest
 from zetcd.messages.raft import EntryType, HardState, LogEntry
 from zetcd.messages.storage import StorageAppend
@@ -139,11 +139,12 @@ def test_of_a_damaged_archive_comes_the_newest_state_or_the_last_good_point(
     name = damage(random.Random(seed), tmp_path / "archive")
     wanted = history.revision
     try:
-        point = find(stored, RestoreTarget())
         with closing(at(stored, tmp_path / "newest", RestoreTarget())) as replay:
             reached = replay.state.current_revision
-        assert reached == wanted or "missing" in point.note or not stored.contents().segments[5:]
+        assert reached == wanted or not stored.contents().segments[5:]
         wanted = reached
+    except NotArchived as error:
+        (wanted,) = map(int, REVISION.findall(str(error)))
     except CorruptArchive as error:
         if name not in str(error):
             raise

@@ -245,6 +245,21 @@ def test_a_restore_succeeds_and_warns_if_the_archive_grows(host, tmp_path, capsy
     assert (state(new)[0].restores, "987654" in capsys.readouterr().out) == (1, is_alive)
 
 
+def test_a_restore_stops_before_a_gap_only_on_request(host, tmp_path):
+    secret, config = state(host)
+    write_aged(tmp_path / "aged", Age(end=time.time() - 600).times(0.002), secret.cluster_id)
+    shutil.copytree(tmp_path / "aged", tmp_path / "archive", dirs_exist_ok=True)
+    folder = StoredArchive(DirectoryStore(tmp_path / "archive"), secret.cluster_id)
+    contents = folder.contents()
+    for name in (*contents.bases, contents.segments[5]):
+        folder.remove(name)
+    port = ("--port", member_address_of(config).port)
+    refused = restore(host, *port)
+    option, revision = refused.output.split()[-2:]
+    assert (refused.exit_code, option) == (1, "--to-revision")
+    assert f"restored revision {revision} " in restore(host, *port, option, revision).output
+
+
 def test_a_restore_defaults_to_a_replaced_cluster_that_was_chosen(host, tmp_path):
     (secret, config), store = state(host), DirectoryStore(tmp_path / "archive")
     old, new = StoredArchive(store, secret.cluster_id), StoredArchive(store, 3)

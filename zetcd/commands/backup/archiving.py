@@ -6,6 +6,7 @@ These are ``run``, ``end``, ``choose``, ``key``, ``now``, ``mark`` and ``prune``
 from __future__ import annotations
 
 import time
+from dataclasses import replace
 from functools import cache
 from pathlib import Path
 from typing import TYPE_CHECKING, Any, Final
@@ -293,7 +294,8 @@ def now_command(
     keys = source.keys((*known, *recipients))
     archive.keys = keys._replace(disk_key_file=archive.keys.disk_key_file)
     target = target_of("to", {"to_time": to_time}, archive)
-    point = find(archive, target)
+    # A base backup before a gap loses nothing.
+    point = replace(find(archive, target), shortfall=None)
     with show_progress() as progress:
         revision, size = write_base(archive, point, scratch, progress)
     report_point(target, point, revision)

@@ -152,6 +152,8 @@ def _job_status(cluster: Cluster, job: Pod) -> Step:
 
 def _flags_to_fields(error: str) -> str:
     """Replace the command-line flags in a job's error message with the matching ``spec.restore`` fields."""
+    # The fields take the place of a command that the error offers.
+    error = error.partition(" | zetcd backup restore")[0]
     for flag, field in _FIELDS.items():
         error = error.replace(flag, field)
     return error.rstrip(".")
