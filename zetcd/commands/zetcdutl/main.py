@@ -34,7 +34,7 @@ from zetcd.commands.zetcdutl.new_member import (
 )
 from zetcd.common.go_text import duration_text, os_error_text, parse_duration, size_text
 from zetcd.common.keys.encryption import EXPORT_NOTE, keys_of_environment
-from zetcd.common.revisions import DEFAULT_BUMP, FLOOR_MAX, clock_floor
+from zetcd.common.revisions import DEFAULT_BUMP, FLOOR_MAX, MOVE, clock_floor
 from zetcd.core.etcd_snapshot import hash_kv, status_of
 from zetcd.errors import ExitCode, InvalidArgument, UnappliedWrites, ZetcdError, cause_of
 from zetcd.messages.raft import HistoryOrigin
@@ -221,7 +221,6 @@ def restore_command(file: Path, *, skip_hash_check: bool, standby: bool, **membe
         file,
         member,
         verifies=not skip_hash_check,
-        needs_digest=not skip_hash_check,
         is_standby=standby,
     )
     if is_linked:
@@ -248,8 +247,9 @@ def import_command(
     Run this command once for each member of the new cluster. SOURCE can be an etcd data directory, the member/snap/db
     file in that directory, or a snapshot file.
 
-    Revisions, history and leases are kept, unless the source may have lost writes: with --skip-wal-check, or if etcd
-    has not run since etcdutl restored it. The import is then a recovery, like snapshot restore.
+    Revisions, history and leases are kept, unless the source may have lost writes: with --skip-wal-check, if etcd has
+    not run since etcdutl restored it, or if it is a file that zetcd saved. The import is then a recovery, like snapshot
+    restore.
     """
     directory = source.parents[2] if source.match("member/snap/db") else source
     file = store_in(directory) if directory.is_dir() else source
@@ -258,11 +258,15 @@ def import_command(
     log = etcd_wal_dir or default_wal_dir(file)
     _check_etcd_log(file, log, is_refused=not skip_wal_check)
     is_whole = not (skip_wal_check or (log is not None and is_just_restored(log)))
-    if is_whole and member["bump_revision"] is None and not member["above_revision"]:
-        member["bump_revision"] = 0
     config = member_of(member)
     written = outermost_new(new := Path(config.data_dir), Path(config.wal_dir))
-    _restore(file, member, verifies=True, needs_digest=False, origin=HistoryOrigin.IMPORTED)
+    _restore(
+        file,
+        member,
+        verifies=True,
+        origin=HistoryOrigin.IMPORTED,
+        moves_etcd=is_whole,
+    )
     # In a container, the import already runs as the member's user, which may differ from etcd's.
     if directory.is_dir() and not is_in_etcd_image():
         # The source may be a copy that root made, so this machine's etcd directory is the better guide.
@@ -305,9 +309,9 @@ def _restore(
     member: dict[str, object],
     *,
     verifies: bool,
-    needs_digest: bool,
     origin: HistoryOrigin = HistoryOrigin.RESTORED,
     is_standby: bool = False,
+    moves_etcd: bool = False,
 ) -> None:
     recovery = recovery_of(member)
     if is_standby and (recovery.bump or recovery.above):
@@ -316,7 +320,7 @@ def _restore(
             "source cluster's revisions"
         )
     config = member_of(member)
-    note = ""
+    note, needs_digest = "", verifies and origin is HistoryOrigin.RESTORED
     with (
         ProgressBars() as bars,
         open_snapshot(
@@ -331,6 +335,9 @@ def _restore(
                 "replicator (zetcd standby run) is running"
             )
         else:
+            is_default = recovery.bump is None and not recovery.above
+            if moves_etcd and is_default and not reader.is_from_zetcd:
+                recovery = MOVE
             info, outcome = restore(config, reader, recovery, origin, bars.record)
             if not needs_digest:
                 note = missing_members(reader, config)

@@ -21,6 +21,7 @@ from tests.unit.commands.zetcdutl.etcd_directories import (
     unpack,
 )
 from tests.unit.core.etcd_snapshot.etcd_records import frame, v2_entry, v2_snapshot
+from tests.unit.core.etcd_snapshot.stores import exported, sample
 from tests.wording import mentions
 from zetcd.backup.archiver import _acquire_hold
 from zetcd.commands.etcd_image import IMAGE_VARIABLE
@@ -231,3 +232,15 @@ def test_a_store_of_a_later_etcd_is_refused(etcd: Path, capsys) -> None:
     assert run(["import", "n1", "--data-dir", "new"]) != 0
     assert mentions(capsys.readouterr().err, "version 3.8", "3.7")
     assert not (etcd / "new").exists()
+
+
+@pytest.mark.parametrize(
+    ("source", "flags", "is_recovery"),
+    [("own.db", [], True), ("own.db", ["--bump-revision=0"], False), ("etcd.db", [], False)],
+)
+def test_a_file_that_zetcd_saved_is_a_recovery(etcd, source, flags, is_recovery, capsys):
+    (etcd / "own.db").write_bytes(exported(sample()))
+    (etcd / "recovered/member/snap/db").rename("etcd.db")
+    assert run(["import", source, "--data-dir", "new", *flags]) == 0
+    said = capsys.readouterr().err
+    assert ("the revision rises" in said, "cannot be renewed" in said) == (is_recovery,) * 2

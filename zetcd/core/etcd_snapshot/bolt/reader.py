@@ -62,6 +62,11 @@ class BoltReader:
         """Total size of all pages, in bytes."""
         return self.meta.pages * self.meta.page_bytes
 
+    @property
+    def is_from_zetcd(self) -> bool:
+        """Whether `BoltWriter` wrote the file. bbolt itself has no buckets before its transaction 2."""
+        return self.meta.transaction == 1
+
     def names(self) -> list[bytes]:
         return [element.key for element in self._walk(self.meta.root)]
 
