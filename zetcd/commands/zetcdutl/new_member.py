@@ -58,7 +58,14 @@ _OPTIONS: Final = (
         help="Compact up to the bumped revision. As in etcdutl, it goes together with a --bump-revision above 0.",
     ),
 )
-_OF_MEMBER: Final = ("data_dir", "wal_dir", "name", "initial_advertise_peer_urls")
+#: The options whose values a member's configuration decides.
+_OF_MEMBER: Final = (
+    "data_dir",
+    "wal_dir",
+    "name",
+    "initial_advertise_peer_urls",
+    "initial_cluster_token",
+)
 
 Decorated = TypeVar("Decorated", bound=Callable[..., object] | click.Command)
 
@@ -145,19 +152,19 @@ def member_of(options: dict[str, object]) -> Config:
     return replace(
         config,
         initial_cluster_token=str(options["initial_cluster_token"]),
-        unlisted_command="" if options["initial_cluster"] else _running_command(),
+        unlisted_command="" if options["initial_cluster"] else running_command(_OF_MEMBER),
     )
 
 
-def _running_command() -> str:
-    """Return the running command for a shell in any directory, without the options that describe the member."""
+def running_command(without: tuple[str, ...] = ()) -> str:
+    """Return the running command for a shell in any directory, except for the parameters in ``without``."""
     context = click.get_current_context()
     words = context.command_path.split()
     for each in context.command.params:
         name = str(each.name)
         value = context.params.get(name)
         if (
-            name in _OF_MEMBER
+            name in without
             or value is None
             or context.get_parameter_source(name) is not ParameterSource.COMMANDLINE
         ):

@@ -49,6 +49,7 @@ def unlisted_problems(config: Config) -> list[Problem]:
     if Path(config.wal_dir) != Path(config.data_dir, "wal"):
         words += ["--wal-dir", config.wal_dir]
     words += ["--name", config.name, "--initial-advertise-peer-urls", ",".join(own)]
+    words += ["--initial-cluster-token", config.initial_cluster_token]
     command = f"{os.fsdecode(path.read_bytes())} {shlex.join(words)} --initial-cluster"
     alone = format_initial_cluster({config.name: own})
     everyone = config.initial_cluster if is_listed else f"{alone},NAME=URL,..."

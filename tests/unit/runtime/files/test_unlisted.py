@@ -48,7 +48,7 @@ def config(tmp_path, monkeypatch):
     Path("a $(file).db").write_bytes(content + hashlib.sha256(content).digest())
     Path("a.toml").write_text(
         f'name = "a"\ndata-dir = "{tmp_path}/data"\nlisten-peer-urls = ["http://127.0.0.1:1"]\n'
-        f'initial-cluster = "{ALL}"\n'
+        f'initial-cluster = "{ALL}"\ninitial-cluster-token = "our $(token)"\n'
     )
     return load_config("a.toml")
 
@@ -58,7 +58,8 @@ def config(tmp_path, monkeypatch):
     [
         RESTORE,
         "zetcdutl import 'a $(file).db' --skip-wal-check",
-        "zetcd backup restore --from archive --to-revision 2 --initial-cluster-token etcd-cluster",
+        "zetcd backup restore --from archive --to-revision 2",
+        f"{RESTORE} --initial-cluster-token other",
     ],
 )
 def test_the_first_start_is_refused_with_commands_that_work(config, command, tmp_path, monkeypatch):
