@@ -96,6 +96,7 @@ def check_authorities(config: Config) -> Iterator[Problem]:
             "client-cert-auth": security.client_cert_auth,
             "allowed-cn": security.allowed_cn,
             "allowed-hostname": security.allowed_hostname,
+            "client-crl-file": security.client_crl_file,
         }
         if name := next((name for name, value in checks.items() if value), ""):
             yield Problem(

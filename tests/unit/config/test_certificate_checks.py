@@ -70,7 +70,12 @@ def test_etcds_default_url_is_refused_too(prefix, side, tmp_path):
 @pytest.mark.parametrize(("section", "key", "port"), SIDES)
 @pytest.mark.parametrize(
     ("name", "value"),
-    [("client-cert-auth", True), ("allowed-cn", ["a"]), ("allowed-hostname", ["a"])],
+    [
+        ("client-cert-auth", True),
+        ("allowed-cn", ["a"]),
+        ("allowed-hostname", ["a"]),
+        ("client-crl-file", "crl"),
+    ],
 )
 def test_a_check_of_certificates_needs_an_authority(section, key, port, name, value):
     table = {key: [f"https://127.0.0.1:{port}"]}
