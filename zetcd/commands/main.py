@@ -186,24 +186,34 @@ def config() -> None:
 @click.option("--show", is_flag=True, help="Print all settings, including defaults.")
 def check(config_file: Path, *, show: bool) -> None:
     """Validate CONFIG_FILE and report all problems found."""
+    from zetcd.config.certificate_checks import unchecked_listeners  # noqa: PLC0415
     from zetcd.config.warnings import config_warnings  # noqa: PLC0415
     from zetcd.runtime.files.key_text import encoding_problems  # noqa: PLC0415
     from zetcd.runtime.files.unlisted import unlisted_problems  # noqa: PLC0415
-    from zetcd.runtime.tls.certificates import check_revocation_lists  # noqa: PLC0415
+    from zetcd.runtime.tls.certificates import (  # noqa: PLC0415
+        check_local_files,
+        check_revocation_lists,
+    )
 
     found = _load(config_file, {})
     if problems := [*unlisted_problems(found), *encoding_problems(found)]:
         _refuse(ConfigError(problems=problems, source=str(config_file)))
     try:
-        damaged = check_revocation_lists(found)
+        of_files = [*check_revocation_lists(found), *check_local_files(found)]
     except ConfigError as error:
         _refuse(error)
-    for each in (*config_warnings(found), *damaged, *_ignored_variables(found)):
+    warnings = [
+        *config_warnings(found),
+        *unchecked_listeners(found),
+        *of_files,
+        *_ignored_variables(found),
+    ]
+    for each in warnings:
         click.echo(f"warning: {each}", err=True)
+    count = len(warnings)
+    result = f"valid, with {count} warning{'s' * (count > 1)}" if count else "no problems found"
     # TOML is UTF-8 in every locale.
-    click.echo(
-        found.to_toml(is_whole=True).encode() if show else f"{config_file}: no problems found"
-    )
+    click.echo(found.to_toml(is_whole=True).encode() if show else f"{config_file}: {result}")
 
 
 @main.command()

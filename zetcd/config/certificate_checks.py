@@ -106,3 +106,17 @@ def check_authorities(config: Config) -> Iterator[Problem]:
                 f'set trusted-ca-file = "/path/to/ca.crt" in [{side.section}] ({side.flag}trusted-ca-file for '
                 "zetcd etcd) to name the authority that issues the certificates",
             )
+
+
+def unchecked_listeners(config: Config) -> Iterator[Problem]:
+    """Yield a warning if certificates are required, but none of the URLs that they would guard has TLS."""
+    for side in _sides(config):
+        urls = config.etcd_api_urls() if side.key == "listen-client-urls" else side.urls
+        if side.security.requires_certificates and not any(map(is_secure, urls)):
+            name = "client-cert-auth" if side.security.client_cert_auth else "trusted-ca-file"
+            yield Problem(
+                side.key,
+                format_value(side.urls),
+                f"has no TLS, so no certificate is checked there, although {side.section}.{name} is set",
+                "use https to require certificates",
+            )

@@ -2,7 +2,8 @@
 
 from __future__ import annotations
 
-from collections.abc import Sequence
+import os
+from collections.abc import Iterator, Sequence
 from contextlib import suppress
 from dataclasses import replace
 from pathlib import Path
@@ -12,7 +13,7 @@ from urllib.parse import urlsplit
 import structlog
 
 from zetcd.config import Config, TransportSecurity
-from zetcd.config.rules import format_value
+from zetcd.config.rules import format_value, key_of
 from zetcd.config.urls import is_secure, is_unix_socket
 from zetcd.errors import ConfigError, Problem
 from zetcd.runtime.tls.certificate_files import warn_of_weak_keys
@@ -21,6 +22,13 @@ from zetcd.runtime.tls.revocation_lists import read_revocations
 
 #: The message that etcd logs when it ignores auto-TLS because certificates are configured.
 _IGNORED: Final = "ignoring {} auto TLS since certs given"
+#: The settings that name files, grouped as they are loaded.
+_FILES: Final = (
+    ("cert_file", "key_file"),
+    ("client_cert_file", "client_key_file"),
+    ("trusted_ca_file",),
+    ("client_crl_file",),
+)
 
 
 def with_certificates(config: Config) -> Config:
@@ -43,6 +51,45 @@ def check_revocation_lists(config: Config) -> list[Problem]:
     if problems := _damage("peer", config.peer_transport_security):
         raise ConfigError(problems=problems)
     return _damage("client", config.client_transport_security)
+
+
+def check_local_files(config: Config) -> list[Problem]:
+    """Check the TLS files that a start would load, and return a warning for each that is absent or forbidden.
+
+    Such a file may belong to another machine or user.
+
+    Raises:
+        ConfigError: a file is invalid.
+    """
+    sections: dict[str, TransportSecurity] = {}
+    if any(map(is_secure, (*config.etcd_api_urls(), *config.listen_metrics_urls))):
+        # Only peers make outgoing connections.
+        sections["client-transport-security"] = replace(
+            config.client_transport_security, client_cert_file="", client_key_file=""
+        )
+    if config.has_peer_tls():
+        sections["peer-transport-security"] = config.peer_transport_security
+    warnings: list[Problem] = []
+    for section, security in sections.items():
+        local = security
+        for names in _FILES:
+            if absent := list(_absent(section, security, names)):
+                warnings += absent
+                local = replace(local, **dict.fromkeys(names, ""))  # type: ignore[arg-type]
+        check_files(config, local, section, connects=True)
+    return warnings
+
+
+def _absent(section: str, security: TransportSecurity, names: Sequence[str]) -> Iterator[Problem]:
+    for name in names:
+        path = getattr(security, name)
+        if path and not os.access(path, os.R_OK):
+            yield Problem(
+                f"{section}.{key_of(name)}",
+                format_value(path),
+                "is absent or unreadable here, and the member cannot start without it",
+                "make sure that the member can read it on its own machine",
+            )
 
 
 def _damage(whose: str, security: TransportSecurity) -> list[Problem]:
