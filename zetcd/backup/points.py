@@ -5,7 +5,7 @@ from __future__ import annotations
 from bisect import bisect_right
 from collections.abc import Iterator, Sequence
 from contextlib import suppress
-from dataclasses import dataclass
+from dataclasses import dataclass, field
 from typing import Final, NamedTuple
 
 from zetcd.backup.repository import StoredArchive
@@ -39,6 +39,8 @@ class RestoreTarget:
     #: The index of the last entry to restore. If this is 0 and ``revision`` is set, the restore stops just before the
     #: revision that follows ``revision``.
     index: Index = 0
+    #: The user's command, which a `Shortfall` repeats.
+    command: str = field(default="", compare=False)
 
 
 class Shortfall(NamedTuple):
@@ -82,15 +84,9 @@ class RestorePoint:
 
 
 def find(
-    archive: StoredArchive,
-    target: RestoreTarget,
-    contents: Contents | None = None,
-    *,
-    command: str = "",
+    archive: StoredArchive, target: RestoreTarget, contents: Contents | None = None
 ) -> RestorePoint:
-    """Resolve a target to a restore point in the archive.
-
-    Pass ``contents`` to reuse a complete listing, and the user's ``command`` to have it repeated in a `Shortfall`.
+    """Resolve a target to a restore point in the archive. Pass ``contents`` to reuse a complete listing.
 
     Raises:
         NotArchived: the target is not in the archive. The error message lists what can be restored.
@@ -120,7 +116,7 @@ def find(
         known = newest_known(archive, route)
         revision = known.revision if known.index == route.last else 0
     note = "a segment is missing from the archive, so the last state before the gap is used"
-    shortfall = Shortfall(revision, _end_of(archive, newest), command)
+    shortfall = Shortfall(revision, _end_of(archive, newest), target.command)
     return RestorePoint(route, route.last, note=note, shortfall=shortfall)
 
 

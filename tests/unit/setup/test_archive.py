@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import os
+import shlex
 import shutil
 import socket
 import time
@@ -255,9 +256,9 @@ def test_a_restore_stops_before_a_gap_only_on_request(host, tmp_path):
         folder.remove(name)
     port = ("--port", member_address_of(config).port)
     refused = restore(host, *port)
-    option, revision = refused.output.split()[-2:]
-    assert (refused.exit_code, option) == (1, "--to-revision")
-    assert f"restored revision {revision} " in restore(host, *port, option, revision).output
+    _, *words = shlex.split(refused.output.splitlines()[-1])
+    assert (refused.exit_code, words[-2]) == (1, "--to-revision")
+    assert f"restored revision {words[-1]} " in zetcd(*words).output
 
 
 def test_a_restore_defaults_to_a_replaced_cluster_that_was_chosen(host, tmp_path):

@@ -362,6 +362,7 @@ def target_of(
     """Return the restore target specified by the ``--from-…`` or ``--to-…`` options."""
     from zetcd.backup.points import RestoreTarget  # noqa: PLC0415
     from zetcd.backup.typed_times import parse_user_time  # noqa: PLC0415
+    from zetcd.commands.zetcdutl.new_member import running_command  # noqa: PLC0415
 
     given = {
         each: points[each]
@@ -378,7 +379,7 @@ def target_of(
             mark = archive.named_point(str(value))
             return RestoreTarget(mark.revision, index=mark.index)
         return RestoreTarget(int(str(value)))
-    return RestoreTarget()
+    return RestoreTarget(command=running_command())
 
 
 @contextmanager

@@ -45,7 +45,7 @@ def test_a_restore_is_refused_with_a_command_that_accepts_the_loss(end):
 def test_other_readers_of_the_latest_state_are_refused(words):
     refused = run(*words)
     assert (refused.exit_code, Path("file").exists()) == (ExitCode.FAILED, False)
-    assert run(*words, *refused.output.split()[-2:]).exit_code == 0
+    assert run(*shlex.split(refused.output.splitlines()[-1])[2:]).exit_code == 0
 
 
 @pytest.mark.usefixtures("end")
