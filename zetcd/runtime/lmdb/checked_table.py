@@ -9,6 +9,7 @@ the damage from later searches.
 
 from __future__ import annotations
 
+import sys
 from bisect import bisect_left
 from collections.abc import Iterator
 from itertools import islice
@@ -112,7 +113,11 @@ class CheckedTable(LmdbWriteTable):
         count = min(within, keys_max)
         edge = items[max(count - 1, 0) : count + 1]
         self._checks.verify_all(self._table, edge)
-        self._trees.check_keys(self._number, start, END if count == len(items) else edge[-1][0])
+        last = END if count == len(items) else edge[-1][0]
+        # A flipped page number can give a key the values of another key.
+        for key in self._trees.check_keys(self._number, start, last):
+            at = bisect_left(items, (key, b""))
+            self._checks.verify_all(self._table, items[at : at + 1])
         following = items[count][0] if within > count else None
         del items[count:]
         values = [value for _, value in items]
@@ -133,7 +138,7 @@ class CheckedTable(LmdbWriteTable):
         return found[1] if found is not None and found[0] == key else None
 
     def values(self, key: bytes) -> list[bytes]:
-        return self.values_from(key, b"", self.count())
+        return self.values_from(key, b"", sys.maxsize)
 
     def values_from(self, key: bytes, value: bytes, values_max: int) -> list[bytes]:
         found = self._seek((key, value))
@@ -210,9 +215,10 @@ class CheckedTable(LmdbWriteTable):
     def discard(self, key: bytes, value: bytes) -> bool:
         self._trees.check_removal(self._number, key, value)
         cursor = self._cursor
-        # LMDB removes all values of a key when their stored number reaches 0.
-        if cursor.set_key(key) and cursor.count() == 1 and cursor.next_dup():
-            raise damage("a key has more values than its tree has counted")
+        # LMDB removes a key when the stored number of its values reaches 0. If that happens early, values are lost. If
+        # it does not happen, a key without values remains, at which every scan ends.
+        if cursor.set_key(key) and (cursor.count() == 1) == cursor.next_dup():
+            raise damage("the stored number of a key's values is wrong")
         self._checks.forget((key, value))
         return super().discard(key, value)
 

@@ -27,7 +27,9 @@ from zetcd.runtime.lmdb.failures import damage
 
 _PAGE_HEADER_BYTES: Final = 16
 _NODE_HEADER: Final = struct.Struct("<HHHH")
+_NODE_HEADER_BYTES: Final = 8
 _WORD: Final = struct.Struct("<Q")
+_WORD_BYTES: Final = 8
 _MAGIC: Final = 0xBEEFC0DE
 #: The root of an empty tree.
 NO_PAGE: Final = 2**64 - 1
@@ -39,8 +41,7 @@ _FREE_ROOT_OFFSET: Final = _PAGE_HEADER_BYTES + 24 + 40
 _TRANSACTION_OFFSET: Final = _PAGE_HEADER_BYTES + 24 + 48 + 48 + 8
 #: The maximum tree depth. Even a tree with 2**64 pages would not be this deep.
 _DEPTH_MAX: Final = 32
-#: The number of pages that `recently_freed` returns at most. Readers call it again after every commit.
-_RECENTLY_FREED_MAX: Final = 256
+_BEYOND_ITS_PAGE: Final = "a node in the free page tree extends beyond its page"
 
 #: The offset in a meta page of the main tree, which lists the tables.
 MAIN_TREE_OFFSET: Final = _PAGE_HEADER_BYTES + 24 + 48
@@ -55,7 +56,7 @@ def read_page(descriptor: int, number: int, page_bytes: int) -> bytes:
 
 def current_meta(descriptor: int, transaction_id: int, page_bytes: int) -> bytes:
     """Return the start of the meta page that LMDB uses for a transaction, unless it has been overwritten since."""
-    return _read(descriptor, _TRANSACTION_OFFSET + _WORD.size, (transaction_id & 1) * page_bytes)
+    return _read(descriptor, _TRANSACTION_OFFSET + _WORD_BYTES, (transaction_id & 1) * page_bytes)
 
 
 def find_meta(descriptor: int, transaction_id: int, page_bytes: int) -> bytes | None:
@@ -80,7 +81,7 @@ def transaction_of(meta: bytes) -> int:
 
 def last_page(meta: bytes) -> int:
     """Return the last page number recorded in ``meta``."""
-    (number,) = _WORD.unpack_from(meta, _TRANSACTION_OFFSET - _WORD.size)
+    (number,) = _WORD.unpack_from(meta, _TRANSACTION_OFFSET - _WORD_BYTES)
     return int(number)
 
 
@@ -98,7 +99,7 @@ def missing_bytes(file: Path) -> int:
 
 def meta_pages(meta: bytes) -> bytes:
     """Return the two meta pages for a file that contains only the state described by ``meta``."""
-    return b"".join(_WORD.pack(number) + meta[_WORD.size :] for number in (0, 1))
+    return b"".join(_WORD.pack(number) + meta[_WORD_BYTES:] for number in (0, 1))
 
 
 def free_pages(descriptor: int, transaction_id: int, page_bytes: int) -> int:
@@ -115,17 +116,22 @@ def free_pages(descriptor: int, transaction_id: int, page_bytes: int) -> int:
     meta = find_meta(descriptor, transaction_id, page_bytes)
     if meta is None:
         return 0
-    return sum([count for count, _ in _free_lists(descriptor, meta, page_bytes, 0)])
+    count = 0
+    for page, offset in _free_nodes(descriptor, meta, page_bytes, is_reversed=False):
+        count += _free_list(descriptor, page, offset, 0)[0]
+    return count
 
 
-def recently_freed(descriptor: int, meta: bytes, page_bytes: int) -> frozenset[int]:
-    """Return the pages that were freed last, and are still free in the state that ``meta`` describes."""
-    numbers = b""
-    for _, listed in _free_lists(descriptor, meta, page_bytes, _RECENTLY_FREED_MAX):
-        numbers += listed
-        if len(numbers) >= _RECENTLY_FREED_MAX * _WORD.size:
-            break
-    return frozenset(memoryview(numbers).cast("Q")[:_RECENTLY_FREED_MAX])
+def free_lists(
+    descriptor: int, meta: bytes, page_bytes: int, *, is_reversed: bool
+) -> Iterator[tuple[int, bytes]]:
+    """Yield the key and the page numbers of each list of free pages in the state that ``meta`` describes."""
+    for page, offset in _free_nodes(descriptor, meta, page_bytes, is_reversed=is_reversed):
+        key = offset + _NODE_HEADER_BYTES
+        yield (
+            int.from_bytes(page[key : key + _WORD_BYTES], "little"),
+            _free_list(descriptor, page, offset, last_page(meta))[1],
+        )
 
 
 def _read(descriptor: int, size: int, offset: int) -> bytes:
@@ -135,45 +141,56 @@ def _read(descriptor: int, size: int, offset: int) -> bytes:
     return content
 
 
-def _free_lists(
-    descriptor: int, meta: bytes, page_bytes: int, numbers_max: int
-) -> Iterator[tuple[int, bytes]]:
-    """Yield the length of each list of free pages and up to ``numbers_max`` of its page numbers, newest list first."""
-    pending: list[tuple[int, int]] = [(_WORD.unpack_from(meta, _FREE_ROOT_OFFSET)[0], _DEPTH_MAX)]
-    while pending:
-        page_number, depth = pending.pop()
-        if page_number == NO_PAGE:
-            continue
-        if not depth:
+def _free_nodes(
+    descriptor: int, meta: bytes, page_bytes: int, *, is_reversed: bool
+) -> Iterator[tuple[bytes, int]]:
+    """Yield the leaf and the offset of each node in the free page tree, in the order of their keys."""
+    root: int = _WORD.unpack_from(meta, _FREE_ROOT_OFFSET)[0]
+    if root == NO_PAGE:
+        return
+    # Each level has a page and the slots of its nodes that have yet to be visited.
+    path = [_free_page(descriptor, root, page_bytes, is_reversed)]
+    while path:
+        page, slots = path[-1]
+        offset: int = next(slots, -1)
+        if offset < 0:
+            path.pop()
+        elif offset + _NODE_HEADER_BYTES > page_bytes:
+            raise damage(_BEYOND_ITS_PAGE)
+        elif not page[10] & _BRANCH_PAGE:
+            yield page, offset
+        elif len(path) == _DEPTH_MAX:
             raise damage("the free page tree contains a cycle")
-        page = read_page(descriptor, page_number, page_bytes)
-        flags, lower = struct.unpack_from("<HH", page, 10)
-        if not flags & (_BRANCH_PAGE | _LEAF_PAGE):
-            raise damage(f"page {page_number} is neither a branch nor a leaf")
-        offsets = memoryview(page)[_PAGE_HEADER_BYTES : lower & ~1].cast("H").tolist()
-        try:
-            if flags & _BRANCH_PAGE:
-                for offset in offsets:
-                    # In a branch node, the flags field contains the high bits of the child's page number.
-                    low, high, top, _ = _NODE_HEADER.unpack_from(page, offset)
-                    pending.append((low | high << 16 | top << 32, depth - 1))
-            else:
-                for offset in reversed(offsets):
-                    yield _free_list(descriptor, page, offset, numbers_max)
-        except struct.error:
-            raise damage("a node in the free page tree extends beyond its page") from None
+        else:
+            # In a branch node, the flags field contains the high bits of the child's page number.
+            child = int.from_bytes(page[offset : offset + 6], "little")
+            path.append(_free_page(descriptor, child, page_bytes, is_reversed))
+
+
+def _free_page(
+    descriptor: int, number: int, page_bytes: int, is_reversed: bool
+) -> tuple[bytes, Iterator[int]]:
+    page = read_page(descriptor, number, page_bytes)
+    if not page[10] & (_BRANCH_PAGE | _LEAF_PAGE):
+        raise damage(f"page {number} is neither a branch nor a leaf")
+    slots = memoryview(page)[_PAGE_HEADER_BYTES : (page[12] + 256 * page[13]) & ~1].cast("H")
+    return page, iter(slots[::-1] if is_reversed else slots)
 
 
 def _free_list(descriptor: int, page: bytes, offset: int, numbers_max: int) -> tuple[int, bytes]:
+    """Return the length of the list in a node, and up to ``numbers_max`` of its page numbers."""
     low, high, node_flags, key_bytes = _NODE_HEADER.unpack_from(page, offset)
-    data, size = offset + _NODE_HEADER.size + key_bytes, low | high << 16
-    wanted = min(size, (numbers_max + 1) * _WORD.size)
+    data: int = offset + _NODE_HEADER_BYTES + key_bytes
+    size: int = low | high << 16
+    if data + _WORD_BYTES > len(page):
+        raise damage(_BEYOND_ITS_PAGE)
+    wanted = min(size, (numbers_max + 1) * _WORD_BYTES)
     if node_flags & _BIG_DATA:
         first = _WORD.unpack_from(page, data)[0] * len(page) + _PAGE_HEADER_BYTES
         content = _read(descriptor, wanted, first)
     else:
         content = page[data : data + wanted]
-    count: int = _WORD.unpack_from(content)[0]
-    if (count + 1) * _WORD.size > size or len(content) < wanted:
+    count = int.from_bytes(content[:_WORD_BYTES], "little")
+    if (count + 1) * _WORD_BYTES > size or len(content) < wanted:
         raise damage(f"a list of {count} free pages does not fit in its node")
-    return count, content[_WORD.size : (count + 1) * _WORD.size]
+    return count, content[_WORD_BYTES : (count + 1) * _WORD_BYTES]

@@ -6,7 +6,7 @@ page number can lead to another page, although every row that is then returned i
     - its header has the number and the kind that its parent expects
     - its nodes fill the end of the page without a gap or an overlap, as LMDB always leaves them
     - its first and last keys are within the bounds that its parent gives
-    - it is not among the recently freed pages, which are outdated copies of pages in use
+    - it is not free, because a free page can be an outdated copy of the right one
 
 The values of a key in a multi-value table form a small page inside the node, or a tree of their own. The same rules
 apply to both. `zetcd.runtime.lmdb.pages` shows the layout, and `zetcd.runtime.lmdb.row_checks` verifies the contents.
@@ -24,12 +24,12 @@ from zetcd.core.mvcc.backend import FIXED_VALUE_TABLES, KEY_BYTES_MAX, MULTI_VAL
 from zetcd.core.mvcc.revision import ENTRY_BYTES
 from zetcd.runtime.lmdb.failures import damage
 from zetcd.runtime.lmdb.file_names import TABLE_NAMES
+from zetcd.runtime.lmdb.free_set import FreeSet
 from zetcd.runtime.lmdb.pages import (
     MAIN_TREE_OFFSET,
     NO_PAGE,
     last_page,
     read_page,
-    recently_freed,
     transaction_of,
     unpack_tree,
 )
@@ -114,7 +114,7 @@ class _Page:
 class StoreFile:
     """What a process remembers about the pages of its store between transactions."""
 
-    __slots__ = ("_freed", "_freed_at", "descriptor", "page_bytes", "sound", "trees")
+    __slots__ = ("descriptor", "free", "page_bytes", "sound", "trees")
 
     def __init__(self, descriptor: int, page_bytes: int) -> None:
         self.descriptor = descriptor
@@ -123,15 +123,7 @@ class StoreFile:
         self.sound: dict[int, int] = {}
         #: `_Page.trees` of those pages, if it is not empty.
         self.trees: dict[int, tuple[int, ...]] = {}
-        self._freed: frozenset[int] = frozenset()
-        self._freed_at = b""
-
-    def freed(self, meta: bytes) -> frozenset[int]:
-        """Return the recently freed pages in the state that a meta page describes."""
-        if meta != self._freed_at:
-            self._freed = recently_freed(self.descriptor, meta, self.page_bytes)
-            self._freed_at = meta
-        return self._freed
+        self.free = FreeSet(descriptor, page_bytes)
 
 
 class Trees:
@@ -141,7 +133,7 @@ class Trees:
     Every method raises `lmdb.CorruptedError` if it finds damage.
     """
 
-    __slots__ = ("_file", "_freed", "_last_page", "_leaf", "_main", "_meta", "_opened", "_roots")
+    __slots__ = ("_file", "_last_page", "_leaf", "_main", "_meta", "_opened", "_roots")
 
     def __init__(self, file: StoreFile, meta: bytes, committed: int) -> None:
         """``meta`` belongs to transaction ``committed``. An open transaction must keep its pages from being reused."""
@@ -149,7 +141,6 @@ class Trees:
             raise damage(f"the meta page does not belong to transaction {committed}")
         self._file = file
         self._meta = meta
-        self._freed = file.freed(meta)
         self._last_page = last_page(meta)
         self._main: _Page | None = None
         self._roots: dict[int, _Page] = {}
@@ -157,16 +148,23 @@ class Trees:
         self._leaf: dict[int, _Page] = {}
         self._opened = 0
 
-    def check_keys(self, table: int, low: bytes, high: bytes) -> None:
-        """Verify the pages that lead to the keys from ``low`` through ``high``, and to their first values."""
+    def check_keys(self, table: int, low: bytes, high: bytes) -> list[bytes]:
+        """Verify the pages that lead to the keys from ``low`` through ``high``, and to their first values.
+
+        Return those of the keys whose values have pages of their own.
+        """
+        keys: list[bytes] = []
         leaf = self._leaf.get(table)
         if leaf is None or low < leaf.low or high >= leaf.high:
             for leaf in self._leaves(self._root(table), low, high):
                 if not leaf.trees:
                     self._leaf[table] = leaf
                 for at in leaf.trees:
-                    if low <= _key(leaf.content, at) <= high:
+                    key = _key(leaf.content, at)
+                    if low <= key <= high:
                         self._leaves(self._values(leaf, at), b"", b"")
+                        keys.append(key)
+        return keys
 
     def check_pairs(self, table: int, low: tuple[bytes, bytes], high: tuple[bytes, bytes]) -> None:
         """Verify the pages that lead to the pairs from ``low`` through ``high`` in a multi-value table."""
@@ -268,10 +266,13 @@ class Trees:
             child = page.children[at] = self._open(number, page.flags, page.depth - 1, low, high)
         return child
 
+    def _is_in_use(self, number: int) -> bool:
+        return number <= self._last_page and not self._file.free.contains(self._meta, number)
+
     def _open(self, number: int, flags: int, depth: int, low: bytes, high: bytes) -> _Page:
         """Read and verify a page."""
         file = self._file
-        if number > self._last_page or number in self._freed:
+        if not self._is_in_use(number):
             raise damage(f"a tree refers to page {number}, which is not in use")
         content = read_page(file.descriptor, number, file.page_bytes)
         page = _Page(content, flags, depth, low, high)
@@ -307,7 +308,7 @@ class Trees:
             node_flags, size = _short(content, at + 4), _short(content, at)
             if not page.flags & _MULTI_VALUE:
                 if node_flags == _OVERFLOW:
-                    is_sound = is_sound and _number(content, _data(content, at)) not in self._freed
+                    is_sound = is_sound and self._is_in_use(_number(content, _data(content, at)))
                     continue
                 is_sound = is_sound and node_flags == _TREE
             elif node_flags == _VALUES:

@@ -2,8 +2,9 @@
 
 from __future__ import annotations
 
+import os
 import random
-from contextlib import closing, suppress
+from contextlib import closing, contextmanager, suppress
 
 import lmdb
 import pytest
@@ -21,12 +22,14 @@ from tests.unit.runtime.lmdb.bit_flips import (
 )
 from tests.unit.runtime.lmdb.stores import contents, using
 from zetcd.core.mvcc.backend import Table
+from zetcd.core.mvcc.lease_key import pack_lease
 from zetcd.core.mvcc.range import execute_range
 from zetcd.core.mvcc.view import View
 from zetcd.messages.kv import CompactionRequest, DeleteRangeRequest, PutRequest, RangeRequest
 from zetcd.messages.lease import LeaseGrantRequest, LeaseRevokeRequest
 from zetcd.runtime.lmdb.backend import LmdbBackend
 from zetcd.runtime.lmdb.defragmentation import DefragmentableStore
+from zetcd.runtime.lmdb.file_names import TABLE_NAMES
 from zetcd.runtime.lmdb.member_store import verify_file
 from zetcd.runtime.lmdb.pages import MAIN_TREE_OFFSET, transaction_of, unpack_tree
 
@@ -129,6 +132,86 @@ def test_a_page_number_that_leads_to_an_outdated_copy_is_damage(machine, tmp_pat
         file.write(old[MAIN_TREE_OFFSET : MAIN_TREE_OFFSET + 48])
     with pytest.raises(lmdb.CorruptedError, match="not in use"):
         read(machine.backend, RangeRequest(b"key"))
+
+
+def tree_of(path, table):
+    """Return the offset in the file of a table's tree."""
+    content = path.read_bytes()
+    meta = max(content[:PAGE], content[PAGE : 2 * PAGE], key=transaction_of)
+    start, name = unpack_tree(meta, MAIN_TREE_OFFSET)[3] * PAGE, TABLE_NAMES[table]
+    return content.index(bytes([len(name), 0]) + name, start) + 2 + len(name)
+
+
+@contextmanager
+def flipped(path, offset, bit):
+    with path.open("r+b", buffering=0) as file:
+        at = offset + bit // 8
+        right = os.pread(file.fileno(), 1, at)
+        os.pwrite(file.fileno(), bytes([right[0] ^ 1 << bit % 8]), at)
+        yield
+        os.pwrite(file.fileno(), right, at)
+
+
+def test_a_flipped_page_number_selects_no_copy_that_was_freed_long_ago(machine, tmp_path):
+    path = tmp_path / "data.mdb"
+    # An open transaction keeps the outdated pages from being used again.
+    with machine.backend.read():
+        for turn in range(120):
+            machine.ask(PutRequest(b"key", b"%d" % turn))
+            root = tree_of(path, Table.INDEX) + 40
+            for bit in range(8, 11):
+                with flipped(path, root, bit), pytest.raises(lmdb.Error):
+                    read(machine.backend, RangeRequest(b"key"))
+            assert read(machine.backend, RangeRequest(b"key")).kvs[0].value == b"%d" % turn
+
+
+@pytest.mark.parametrize("bit", [0, 1, 63])
+def test_a_flipped_number_of_rows_hides_no_key_of_a_lease(machine, tmp_path, bit):
+    keys, path = [b"a", b"b", b"c"], tmp_path / "data.mdb"
+    machine.ask(LeaseGrantRequest(60, 1), *[PutRequest(key, b"", 1) for key in keys])
+    with (
+        flipped(path, tree_of(path, Table.LEASE_KEYS) + 32, bit),
+        machine.backend.read() as transaction,
+    ):
+        assert transaction.table(Table.LEASE_KEYS).values(pack_lease(1)) == keys
+
+
+def versions_of(path, key):
+    """Return the offset in the file of the tree that holds a key's versions, in an index of one page."""
+    content = path.read_bytes()
+    start = unpack_tree(content, tree_of(path, Table.INDEX))[3] * PAGE
+    return content.index(bytes([len(key), 0]) + key, start) + 2 + len(key)
+
+
+def test_a_flipped_number_of_versions_leaves_no_empty_key_that_ends_a_list(machine, tmp_path):
+    machine.ask(*[PutRequest(key) for key in (b"first", *[b"hot"] * (PAGE // 40), b"last")])
+    machine.ask(DeleteRangeRequest(b"hot"), PutRequest(b"first"))
+    path = tmp_path / "data.mdb"
+    content = bytearray(path.read_bytes())
+    content[versions_of(path, b"hot") + 34] ^= 1
+    with path.open("r+b") as file:
+        file.write(content)
+
+    def compact_and_list():
+        machine.ask(CompactionRequest(machine.applier.state.current_revision))
+        settle(machine)
+        assert len(read(machine.backend, RangeRequest(*ALL)).kvs) == 2
+
+    with pytest.raises(lmdb.CorruptedError):
+        compact_and_list()
+
+
+def test_a_count_does_not_take_the_versions_of_another_key(machine, tmp_path):
+    machine.ask(*[PutRequest(key) for key in (b"a", *[b"gone", b"live"] * (PAGE // 40), b"z")])
+    machine.ask(DeleteRangeRequest(b"gone"))
+    path = tmp_path / "data.mdb"
+    content = bytearray(path.read_bytes())
+    gone, live = (versions_of(path, key) + 40 for key in (b"gone", b"live"))
+    content[gone : gone + 8] = content[live : live + 8]
+    with path.open("r+b") as file:
+        file.write(content)
+    with pytest.raises(lmdb.CorruptedError):
+        assert read(machine.backend, RangeRequest(b"a", b"zz", count_only=True)).count == 3
 
 
 @pytest.mark.parametrize("bit", [20, 29, 44, 63])
