@@ -117,7 +117,8 @@ def force_single_member(
 
     Args:
         paths: the member's directories.
-        recovery: what happens to the revision, the history and the leases, unless nothing else must change.
+        recovery: what happens to the revision, the history and the leases. An intact lone member is changed only if
+            it names a revision to start above.
         min_index: the minimum log index that must be recovered. If it is 0, the operation fails when the log is damaged
             or entries are known to be lost.
         progress: a callback for progress updates.
@@ -207,7 +208,8 @@ def _force(
                 conf, members = load_conf_state(transaction), load_members(transaction)
         else:
             conf, members = conf_at_end(log), dict(survey.members)
-        if conf == ConfState((own,)) and (log or _starts_unaided(survey, conf)):
+        is_alone = conf == ConfState((own,)) and (log or _starts_unaided(survey, conf))
+        if is_alone and not recovery.above:
             return ForcedCluster(identity.cluster_id, own, ())
         if not accepts_new_log:
             _refuse_new_log(survey)

@@ -42,6 +42,7 @@ RULES: Final[tuple[Rule, ...]] = (
     restore.restore,
     restore.force_survivor,
     pods.await_former_pods,
+    restore.elect_survivor,
     pods.seed,
     later_history.newer_archive,
     pods.start_pods,

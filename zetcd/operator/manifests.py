@@ -242,9 +242,8 @@ def job_pod(owner: Owner, order: CreateJob) -> Json:
             "force-new-cluster",
             f"--data-dir={paths.DATA_PATH}",
             "--min-index=1",
+            *_forcing_flags(order),
         ]
-        if order.restore.bump_revision is not None:
-            command.append(f"--bump-revision={order.restore.bump_revision}")
     elif source.snapshot:
         file = pod.mounted_path(source.snapshot, source.claim)
         command = [*once, "zetcdutl", "snapshot", "restore", file, *founder]
@@ -263,15 +262,32 @@ def job_pod(owner: Owner, order: CreateJob) -> Json:
     return pod.job(owner.names.job, order.restore.id, job)
 
 
+def _chooses_revision(order: CreateJob) -> bool:
+    return release_of(order.template.version) >= (0, 13)
+
+
+def _bump_of(order: CreateJob) -> int | None:
+    """Return the amount to add to the revision, or None if the job chooses it."""
+    if order.restore.bump_revision is not None or _chooses_revision(order):
+        return order.restore.bump_revision
+    # Earlier releases raise the revision only if they are told how far.
+    return Recovery(DEFAULT_BUMP, order.above).increase(0, 0.0)
+
+
 def _revision_flags(order: CreateJob) -> list[str]:
     """Return the flags that decide the revision and the leases of a restore."""
-    bump = order.restore.bump_revision
-    if bump is None:
-        if release_of(order.template.version) >= (0, 13):
-            return [f"--above-revision={order.above}"]
-        # Earlier releases raise the revision only if they are told how far.
-        bump = Recovery(DEFAULT_BUMP, order.above).increase(0, 0.0)
+    if (bump := _bump_of(order)) is None:
+        return [f"--above-revision={order.above}"]
     return [f"--bump-revision={bump}", *(["--mark-compacted"] if bump else [])]
+
+
+def _forcing_flags(order: CreateJob) -> list[str]:
+    """Return the same for a forced cluster. Without ``--above-revision``, a lone member is left as it is."""
+    bump = _bump_of(order)
+    flags = [] if bump is None else [f"--bump-revision={bump}"]
+    if order.above and bump != 0 and _chooses_revision(order):
+        flags.append(f"--above-revision={order.above}")
+    return flags
 
 
 def check_pod(owner: Owner, order: CreateCheck) -> Json:

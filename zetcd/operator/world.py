@@ -79,6 +79,8 @@ class Record(SpecPart, frozen=True):
     copies: tuple[str, ...] = ()
     #: It is kept only for a cluster with an archive.
     served: Served | None = None
+    #: If not 0, the volumes in use must not serve clients until a recovery has raised their revision above this one.
+    outdated_by: int = 0
 
 
 class Claim(Struct, frozen=True, kw_only=True):
@@ -127,6 +129,8 @@ class Claim(Struct, frozen=True, kw_only=True):
     skipped: str = ""
     #: A marker that is set while this claim is being used to force a new single-member cluster.
     survivor: str = ""
+    #: The value of `Record.outdated_by` when the claim was last in use, or empty if it was 0.
+    outdated_by: str = ""
     #: The most recent zetcd version that served clients in this claim's cluster.
     version: str = ""
     #: A newer zetcd version that may have written to the volume during an unfinished update.

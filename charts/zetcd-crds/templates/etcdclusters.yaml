@@ -324,7 +324,7 @@ spec:
                         identity: *identity
                         snapshot: {description: The path of an etcd or zetcd snapshot file on from.claim., type: string, minLength: 1, maxLength: 1024}
                         claim: {description: The claim that holds the snapshot or the archive., type: string, maxLength: 253, pattern: *name}
-                        volumes: {description: "The retained volumes to restore from, as named in status.keptVolumes or in the label zetcd.dev/volumes.", type: string, maxLength: 63, pattern: *name}
+                        volumes: {description: "The retained volumes to restore from, as named in status.keptVolumes or in the label zetcd.dev/volumes. Unless bumpRevision is 0, the cluster is recovered from the leader that their members elect.", type: string, maxLength: 63, pattern: *name}
                         survivor: {description: "The surviving member from which to recover the cluster after a loss of quorum.", type: string, maxLength: 63, pattern: *name}
                     at:
                       description: The point in the archive to restore. Defaults to the latest point.

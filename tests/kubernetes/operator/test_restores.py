@@ -12,6 +12,10 @@ from tests.kubernetes.rig.waiting import until
 pytestmark = pytest.mark.kubernetes
 
 
+def revision_of(main):
+    return json.loads(main.zetcdctl("get", "greeting", "-w", "json"))["header"]["revision"]
+
+
 @pytest.mark.usefixtures("operator")
 def test_two_restores_to_a_second_and_their_undo(main, namespace, writer):
     namespace.apply(archive_claim())
@@ -36,11 +40,12 @@ def test_two_restores_to_a_second_and_their_undo(main, namespace, writer):
     lost = client.missing(main.endpoints)
     assert {each for each in client.acknowledged if each.time > moment + 1} <= set(lost)
     assert min(each.time for each in lost) > moment - 5
-    revision = json.loads(main.zetcdctl("get", "greeting", "-w", "json"))["header"]["revision"]
+    revision = revision_of(main)
     assert revision > client.acknowledged[-1].revision
 
     restored(main, lambda: main.type(status["keptVolumes"][0]["command"]))
     assert value(main, "greeting") == "after"
+    assert revision_of(main) > revision
     client.check(main.endpoints)
 
     status = restored(main, lambda: main.edit(restore={"id": "oops-again", "at": at, "from": None}))

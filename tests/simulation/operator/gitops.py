@@ -60,7 +60,9 @@ def come_from_0_3_0(run):
     """Put the resource and its claims in the state that operator version 0.3.0 would have left them in."""
     model = run.model
     require(model.record and not any(each.is_copy for each in model.claims.values()), "not now")
-    require(not (model.record.survivor or model.record.skipped), "not now")
+    require(
+        not (model.record.survivor or model.record.outdated_by or model.record.skipped), "not now"
+    )
     require(all(each.owner == model.uid for each in model.claims.values()), "not now")
     model.annotation, model.record = replace(model.record, copies=()), None
     marks = ("known_uid", "peer_url", "served", "restores", "skipped", "survivor", "version")

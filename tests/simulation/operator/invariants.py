@@ -62,7 +62,8 @@ def _is_ordered_to_stop(model: Model, seen: ObservedState) -> bool:
         return True  # The user deleted the previous resource's volumes to start from scratch.
     if record.served and record.served.later:
         return True  # The members must not serve until the user has chosen a history.
-    return seen.record.accepted.hibernated or bool(record.survivor) or _is_replaced(model, record)
+    is_recovering = bool(record.survivor or record.outdated_by)
+    return seen.record.accepted.hibernated or is_recovering or _is_replaced(model, record)
 
 
 def _is_replaced(model: Model, record: Record) -> bool:
@@ -206,5 +207,7 @@ class Watcher:
         new = next((each for each in ids if each and each not in self.spent), None)
         is_harmless = history.is_newest and not history.is_served
         check(new or is_harmless, SAME_DATA, f"the history has changed; used orders: {ids}")
+        is_move = new in self._orders and self._orders[new].bump_revision == 0
+        check(is_move or not history.is_served, SAME_DATA, "old revisions and leases are back")
         self.spent.add(new)
         history.is_served = True

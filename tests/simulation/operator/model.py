@@ -308,7 +308,7 @@ class Model:
         own = old.members[disk.member_id]
         members = {own.id: Member(own.id, own.name, own.peer_urls)}
         disk.history = History(next(self.serial), old.cluster_id, members, disk.writes, order=order)
-        disk.history.needs_version = disk.needs_version
+        disk.history.needs_version, disk.history.forced_from = disk.needs_version, old
         self.histories.append(disk.history)
         return 0, ""
 

@@ -41,6 +41,8 @@ class History:
     store_bytes: int = 1 << 20
     #: The id of the restore that created this history, or empty if it was bootstrapped or copied.
     order: str = ""
+    #: The history that this one was forced from.
+    forced_from: History | None = None
     #: Whether this history started from the latest surviving data, or started empty because no data survived.
     is_newest: bool = False
     #: Whether a client has written to this history or to the one that it was copied from.

@@ -218,6 +218,21 @@ def test_any_bump_ends_the_leases(tmp_path: Path, applied: int, bump: int) -> No
     assert check_member(files.paths).verdict is not CheckResult.CORRUPT
 
 
+@pytest.mark.slow
+@pytest.mark.parametrize("has_lease", [False, True])
+def test_a_lone_member_is_recovered_if_clients_have_seen_later_revisions(
+    tmp_path: Path, *, has_lease: bool
+) -> None:
+    files = leased(tmp_path, 21) if has_lease else files_of(tmp_path, log_of(*MEMBERS))
+    force_single_member(files.paths, Recovery(0))
+    assert force_single_member(files.paths, Recovery(above=10**17)).removed == ()
+    revision, ended = revision_and_ended_leases(files, tmp_path)
+    assert revision > 10**17
+    assert ended == [True] * has_lease
+    assert members_of(files) == ConfState((MEMBER_ID,))
+    assert check_member(files.paths).verdict is not CheckResult.CORRUPT
+
+
 #: Forces the member in $1 on a file system with $2 KiB of free space, and then copies the result back.
 ON_A_FULL_DISK = """
 mkdir small && mount -t tmpfs -o size=200m none small || exit 77

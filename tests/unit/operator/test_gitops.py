@@ -170,7 +170,7 @@ def test_volumes_that_the_operator_of_0_3_0_has_left_are_taken_only_on_request(r
     gitops.create_again(run, Manifest(run.model.spec), "foreground")
     assert "named main. To reuse" in held(run)
     take(run, "reuse these volumes")
-    assert run.model.served is newest
+    assert run.model.served.forced_from is newest
 
 
 def test_an_order_whose_age_cannot_be_told_is_skipped_and_that_is_said(run):

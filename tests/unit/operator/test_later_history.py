@@ -80,7 +80,7 @@ def test_newer_volumes_are_neither_ignored_nor_deleted(chosen):
     assert actions_within(run, 2 * DAY, a.DeleteClaim) == []
     run.choose(way(run, chosen))
     run.settle()
-    assert run.model.write() is (newest if chosen == "switch" else old)
+    assert run.model.write().forced_from is (newest if chosen == "switch" else old)
 
 
 def test_a_cluster_that_is_up_to_date_starts_after_one_check_whatever_was_archived_before():

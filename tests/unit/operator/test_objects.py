@@ -167,7 +167,8 @@ def test_text_from_the_spec_stays_one_argument_of_the_sidecar():
     [
         ("0.13.0", Source(archive="s3://a"), None, ["--above-revision=2000000000"]),
         ("0.13.0", Source(archive="s3://a"), 0, ["--bump-revision=0"]),
-        ("0.13.0", Source(survivor="main-0"), None, []),
+        ("0.13.0", Source(survivor="main-0"), None, ["--above-revision=2000000000"]),
+        ("0.12.0", Source(survivor="main-0"), None, ["--bump-revision=3000000000"]),
         ("0.13.0", Source(survivor="main-0"), 0, ["--bump-revision=0"]),
         (
             "0.12.0",

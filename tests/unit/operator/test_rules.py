@@ -350,7 +350,7 @@ def test_a_restore_happens_once_and_can_be_undone(run):
     assert actions_within(run, 3600) == []
     faults.undo(run)
     run.settle()
-    assert run.model.write() is before
+    assert run.model.write().forced_from is before
 
 
 def test_the_kept_volumes_are_listed_from_the_last_to_the_first(run):

@@ -10,7 +10,7 @@ from msgspec.structs import replace
 
 from zetcd.operator.actions import DropAnnotation, State, Step, step
 from zetcd.operator.cluster import Cluster
-from zetcd.operator.rules.volumes import survivor_in, used_ids
+from zetcd.operator.rules.volumes import outdated_by_in, survivor_in, used_ids
 from zetcd.operator.world import ObservedState, Record
 
 
@@ -28,6 +28,7 @@ def from_annotation(observed: ObservedState, found: Record, derived: Record) -> 
         founded=found.founded or derived.founded,
         restores=used_ids(claims, *found.restores),
         survivor=survivor_in(observed, found.incarnation) or ("" if is_known else found.survivor),
+        outdated_by=outdated_by_in(observed, found.incarnation),
     )
 
 

@@ -10,6 +10,7 @@ from zetcd.operator.rules.annotation import from_annotation
 from zetcd.operator.rules.volumes import (
     claim_in_use,
     incarnation_of,
+    outdated_by_in,
     survivor_in,
     used_ids,
     with_recorded_version,
@@ -96,6 +97,7 @@ def _from_volumes(observed: ObservedState) -> Record:
             applied=with_recorded_version(template, [in_use]),
             founded=True,
             survivor=survivor_in(observed, in_use.incarnation),
+            outdated_by=outdated_by_in(observed, in_use.incarnation),
             skipped=in_use.skipped,
         )
     own = [each for each in observed.claims if each.owner == observed.uid]
@@ -163,6 +165,6 @@ def remember(cluster: Cluster) -> Step | None:
         next_number=cluster.next_number,
         restores=used_ids(cluster.world.claims, *record.restores),
         cluster_id=verdict.cluster_id if verdict and cluster.leader else record.cluster_id,
-        activity="" if is_complete else record.activity,
+        activity="" if is_complete and not record.outdated_by else record.activity,
     )
     return None if save.record == record else step(State.UPDATING, "", save)

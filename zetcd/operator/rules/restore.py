@@ -3,6 +3,9 @@
 An archive or snapshot is first restored to a new volume while the old members continue to serve clients, so a failed
 restore causes no downtime. A single update to the operator's record then switches to the new incarnation, and the pod
 rules do the rest.
+
+Retained or copied volumes hold old revisions and leases. Their members first run outside the Service to elect a leader,
+which has every acknowledged write, and the cluster is then recovered with that leader as the survivor.
 """
 
 from __future__ import annotations
@@ -31,7 +34,7 @@ from zetcd.operator.rules.volumes import (
     usable_volumes,
     with_recorded_version,
 )
-from zetcd.operator.spec import Restore, Source, version_conflict
+from zetcd.operator.spec import Restore, Source, release_of, version_conflict
 from zetcd.operator.world import Claim, Pod
 
 _FIELDS: Final = {
@@ -65,8 +68,14 @@ def _done(cluster: Cluster, order: Restore, **changes: object) -> Save:
     return cluster.save(restores=(*cluster.record.restores, order.id), **changes)
 
 
+def _highest_revision(cluster: Cluster) -> int:
+    """Return the highest revision that clients are known to have seen."""
+    return max([cluster.record.outdated_by, *(each.response.revision for each in cluster.replicas)])
+
+
 def _switch(cluster: Cluster, order: Restore, text: str, claims: list[Claim]) -> Step:
     incarnation = incarnation_of(cluster.world.uid, order)
+    is_outdated = bool(order.source.volumes) and order.bump_revision != 0
     switch = _done(
         cluster,
         order,
@@ -75,6 +84,7 @@ def _switch(cluster: Cluster, order: Restore, text: str, claims: list[Claim]) ->
         applied=with_recorded_version(cluster.template, claims),
         cluster_id="",
         survivor=survivor_in(cluster.world, incarnation),
+        outdated_by=max(_highest_revision(cluster), 1) if is_outdated else 0,
         copies=tuple(each.uid for each in claims if each.is_copy),
         activity="Restoring",
     )
@@ -108,7 +118,7 @@ def _restore_into_new_volume(cluster: Cluster, order: Restore) -> Step:
     if claim.member_id:
         return _switch(cluster, order, f"switch to the data from restore {order.id}", [claim])
     if job is None:
-        above = max((each.response.revision for each in cluster.replicas), default=0)
+        above = _highest_revision(cluster)
         start = CreateJob(claim, cluster.template, _with_own_archive(cluster, order), above)
         return step(State.RESTORING, f"run restore {order.id} on volume {claim.name}", start)
     if job.is_terminating or not job.is_finished or job.exit_code != 0:
@@ -137,7 +147,10 @@ def _job_status(cluster: Cluster, job: Pod) -> Step:
     """Report the status of a restore job that has failed or has not finished yet."""
     if job.is_finished and not job.is_terminating:
         again = cluster.names.kubectl(f"delete pod {job.name}")
-        text = f"Either change spec.restore and give it a new id, or remove it. To retry the same restore: {again}"
+        text = "Either change spec.restore and give it a new id, or remove it"
+        if cluster.record.outdated_by and cluster.restore is None:
+            text = "To restore other data, change spec.restore and give it a new id"
+        text += f". To retry the same restore: {again}"
         return notice(
             State.STUCK, f"restore {job.restore} failed: {_flags_to_fields(job.error)}. {text}"
         )
@@ -177,6 +190,26 @@ def _choose_survivor(cluster: Cluster, order: Restore) -> Step:
     )
 
 
+def elect_survivor(cluster: Cluster) -> Step | None:
+    """Choose the leader of the members on outdated volumes as the survivor.
+
+    Until there is a leader, the later rules start the members, and report a lost quorum as usual.
+    """
+    if not cluster.record.outdated_by:
+        return None
+    members = [each for each in cluster.world.pods if not each.restore]
+    if any(each.is_voter for each in members):
+        # While clients can write, another member could take over and get ahead of the leader.
+        return stop_all(cluster, State.RESTORING, members)
+    if not (name := cluster.leader):
+        return None
+    if not any(e.name == name and e.claim and not e.claim.is_lost for e in cluster.replicas):
+        text = f"the restore cannot continue from the leader {name}, because the operator has no volume for it"
+        return step(State.STUCK, f"restore {cluster.record.restores[-1]}: {text}. Stop that member")
+    text = f"recover the cluster from {name}, which the members have elected"
+    return step(State.RESTORING, text, cluster.save(survivor=name, activity="Restoring"))
+
+
 def force_survivor(cluster: Cluster) -> Step | None:
     """Recover the cluster with the survivor as its only member.
 
@@ -197,17 +230,28 @@ def force_survivor(cluster: Cluster) -> Step | None:
     if stopping := stop_all(cluster, State.RESTORING, members):
         return stopping
     if job is None:
-        asked = cluster.spec.restore
-        bump = asked.bump_revision if asked and asked.id == record.restores[-1] else None
-        order = Restore(record.restores[-1], Source(survivor=record.survivor), bump_revision=bump)
-        start = CreateJob(claim, cluster.template_for(claim), order)
-        return step(State.RESTORING, f"make {record.survivor} the only member", start)
+        return _start_forcing(cluster, claim)
     if job.is_terminating or not job.is_finished:
         return replace(_job_status(cluster, job), is_notice=False)
     if job.exit_code != 0:
-        if cluster.spec.restore is None:
+        if cluster.spec.restore is None and not record.outdated_by:
             return step(State.RESTORING, "the restore was canceled", cluster.save(survivor=""))
         return replace(_job_status(cluster, job), is_notice=False)
     others = [cluster.retire(e.claim) for e in cluster.replicas if e.claim and e.claim != claim]
     text = f"{record.survivor} is now the only member"
-    return step(State.RESTORING, text, *others, cluster.save(survivor=""))
+    return step(State.RESTORING, text, *others, cluster.save(survivor="", outdated_by=0))
+
+
+def _start_forcing(cluster: Cluster, claim: Claim) -> Step:
+    record, asked = cluster.record, cluster.spec.restore
+    if cluster.restore is not None:
+        # The `restore` rule would delete the job, and it reports what the newer request waits for.
+        return step(State.RESTORING, "")
+    bump = asked.bump_revision if asked and asked.id == record.restores[-1] else None
+    order = Restore(record.restores[-1], Source(survivor=record.survivor), bump_revision=bump)
+    template = cluster.template_for(claim)
+    if record.outdated_by:
+        # The volumes may have last run a release whose recovery keeps the leases.
+        template = max(template, cluster.template, key=lambda each: release_of(each.version))
+    start = CreateJob(claim, template, order, record.outdated_by)
+    return step(State.RESTORING, f"make {record.survivor} the only member", start)

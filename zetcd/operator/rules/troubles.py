@@ -134,10 +134,7 @@ def recovery_choices(cluster: Cluster) -> list[Json]:
     choices += [
         {
             "way": f"recover from the copied volumes {', '.join(each.name for each in claims)}",
-            "loses": (
-                "all writes since the copies were made. The revision will move backward, so restart "
-                "all clients that watch or cache keys"
-            ),
+            "loses": "open watches, the key history, and all writes since the copies were made",
             "command": restore_command(cluster, {"volumes": name}),
         }
         for name, claims in usable_volumes(cluster).items()

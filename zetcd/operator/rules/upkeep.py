@@ -69,9 +69,10 @@ def label_pods(cluster: Cluster) -> Step | None:
     """Label pods so that the Service routes only to voters.
 
     The first member is added to the Service only after bootstrapping has been disabled in its configuration.
+    Members on outdated volumes are not added at all.
     """
     actions: list[Action] = []
-    for each in cluster.replicas:
+    for each in () if cluster.record.outdated_by else cluster.replicas:
         if not (each.pod and each.claim and each.claim.served) or each.pod.is_terminating:
             continue
         if each.pod.founds:

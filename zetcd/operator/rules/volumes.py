@@ -54,6 +54,12 @@ def survivor_in(observed: ObservedState, incarnation: str) -> str:
     return next((each.member for each in claims if each.survivor), "")
 
 
+def outdated_by_in(observed: ObservedState, incarnation: str) -> int:
+    """Return the revision that an unfinished restore from these volumes must exceed, or 0 if there is none."""
+    marks = (e.outdated_by for e in observed.claims if e.incarnation == incarnation and e.has_data)
+    return max((int(each) for each in marks if each.isdecimal()), default=0)
+
+
 def with_recorded_version(template: Template, claims: Iterable[Claim]) -> Template:
     """Return the template with its version set to the one recorded on the claims.
 
@@ -129,6 +135,7 @@ def _desired_marks(cluster: Cluster, claim: Claim) -> dict[str, str | float]:
             "restores": ",".join(record.restores),
             "skipped": record.skipped,
             "survivor": "true" if claim.member == record.survivor else "",
+            "outdated_by": str(record.outdated_by or ""),
             "version": record.applied.version,
             "later_version": later_version_on(cluster, claim),
             "rejected_by": rejected_by_on(cluster, claim),
