@@ -1,8 +1,8 @@
 package zetcd
 
 import (
+	"cmp"
 	"context"
-	"fmt"
 	"log/slog"
 	"net"
 	"slices"
@@ -87,6 +87,14 @@ func New(config Config) (*Client, error) {
 	config.Endpoints = endpoints
 	setDefault(&config.Timeout, defaultTimeout)
 	setDefault(&config.ConnectTimeout, defaultConnectTimeout)
+	if err := cmp.Or(
+		checkDuration("Config.Timeout", config.Timeout), checkDuration("Config.ConnectTimeout", config.ConnectTimeout),
+	); err != nil {
+		return nil, err
+	}
+	if config.Password != "" && config.Username == "" {
+		return nil, invalid("Config.Password needs Config.Username")
+	}
 	setDefault(&config.ResponseBytesMax, defaultResponseBytesMax)
 	setDefault(&config.Name, "zetcd-go")
 	setDefault(&config.Logger, slog.New(slog.DiscardHandler))
@@ -95,6 +103,14 @@ func New(config Config) (*Client, error) {
 	}
 	c.life, c.end = context.WithCancel(context.Background())
 	return c, nil
+}
+
+// checkDuration refuses a duration that can only be a number without its unit, which Go counts in nanoseconds.
+func checkDuration(name string, d time.Duration) error {
+	if d < time.Millisecond {
+		return invalid("%s is %v, but must be at least 1ms; write its unit, as in 60*time.Second", name, d)
+	}
+	return nil
 }
 
 func setDefault[T comparable](v *T, value T) {
@@ -121,7 +137,7 @@ func parseEndpoints(endpoints []string) ([]string, error) {
 		}
 		number, portErr := strconv.ParseUint(port, 10, 16)
 		if err != nil || portErr != nil || scheme != "tcp" || host == "" || number == 0 {
-			return nil, failure(fmt.Errorf("zetcd: endpoint %q is not tcp://host:port", each), codeInvalidArgument, RetryNever)
+			return nil, invalid("endpoint %q is not tcp://host:port", each)
 		}
 		if address = net.JoinHostPort(host, port); !slices.Contains(found, address) {
 			found = append(found, address)

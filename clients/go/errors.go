@@ -2,6 +2,7 @@ package zetcd
 
 import (
 	"errors"
+	"fmt"
 	"strings"
 
 	"zetcd/internal/zmtp"
@@ -103,6 +104,11 @@ func failure(cause error, code int64, retry Retry, details ...string) *Error {
 	return &Error{
 		Code: code, Text: cause.Error(), Detail: strings.Join(details, ": "), retry: retry, cause: cause,
 	}
+}
+
+// invalid creates the error for an argument that the client refuses.
+func invalid(format string, values ...any) *Error {
+	return failure(fmt.Errorf("zetcd: "+format, values...), codeInvalidArgument, RetryNever)
 }
 
 // like returns a copy of a predefined error with the given detail and retry class.

@@ -75,9 +75,18 @@ type (
 // RangeOption expands a single key into a key range.
 type RangeOption func(key []byte) (first, end []byte)
 
-func (o RangeOption) get(r *RangeRequest)          { r.Key, r.RangeEnd = o(r.Key) }
-func (o RangeOption) delete(r *DeleteRangeRequest) { r.Key, r.RangeEnd = o(r.Key) }
-func (o RangeOption) watch(r *watchCreateRequest)  { r.Key, r.RangeEnd = o(r.Key) }
+func (o RangeOption) get(r *RangeRequest)          { o.apply(&r.Key, &r.RangeEnd) }
+func (o RangeOption) delete(r *DeleteRangeRequest) { o.apply(&r.Key, &r.RangeEnd) }
+func (o RangeOption) watch(r *watchCreateRequest)  { o.apply(&r.Key, &r.RangeEnd) }
+
+// apply replaces the range of any earlier option, but never lifts its upper bound, because a deletion would then reach
+// all later keys. That combination panics, as it does in etcd's client.
+func (o RangeOption) apply(key, end *[]byte) {
+	wasBounded := len(*end) > 0 && !bytes.Equal(*end, fromHere)
+	if *key, *end = o(*key); wasBounded && bytes.Equal(*end, fromHere) {
+		panic("zetcd: WithFromKey would lift the upper bound of WithPrefix or WithRange; pass only one of them")
+	}
+}
 
 // fromHere is the special range end that denotes a range with no upper bound.
 var fromHere = []byte{0}
@@ -107,7 +116,8 @@ func WithRange(end string) RangeOption {
 	return func(key []byte) ([]byte, []byte) { return key, []byte(end) }
 }
 
-// WithFromKey selects all keys that are greater than or equal to the given key.
+// WithFromKey selects all keys that are greater than or equal to the given key. It panics if it follows [WithPrefix]
+// or [WithRange].
 func WithFromKey() RangeOption {
 	return func(key []byte) ([]byte, []byte) {
 		if len(key) == 0 {
@@ -189,7 +199,7 @@ func WithIgnoreLease() PutOption {
 
 // WithFilter filters out events of the given types.
 func WithFilter(filters ...WatchFilter) WatchOption {
-	return watchOption(func(r *watchCreateRequest) { r.Filters = filters })
+	return watchOption(func(r *watchCreateRequest) { r.Filters = append(r.Filters, filters...) })
 }
 
 // WithProgress requests periodic progress notifications, which contain no events, while the watch is idle.
