@@ -24,3 +24,14 @@ export function until(waiting: Set<() => void>, signal: AbortSignal): Promise<vo
     waiting.add(wake);
   });
 }
+
+/** Waits for `work`, but rejects as soon as `signal` is aborted. The work itself continues. */
+export function unlessAborted(work: Promise<void>, signal: AbortSignal | undefined): Promise<void> {
+  return new Promise((resolve, reject) => {
+    const forget = onAbort(signal, () => {
+      reject(signal?.reason);
+    });
+    void work.then(resolve, reject).finally(forget);
+    signal?.throwIfAborted();
+  });
+}

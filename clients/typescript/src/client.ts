@@ -1,7 +1,9 @@
 /** The public client API. */
 import { onAbort } from "./abort.js";
+import { flag, only, required } from "./arguments.js";
 import { Call } from "./call.js";
 import type { Context } from "./claim.js";
+import { fieldsOf } from "./codec.js";
 import { Dialer } from "./connection.js";
 import { now } from "./connector.js";
 import { Lease } from "./lease.js";
@@ -17,10 +19,24 @@ import type {
   TxnResponse,
   WatchCreateRequest,
 } from "./messages.js";
-import { milliseconds, settingsOf, type CallOptions, type ClientOptions, type Settings } from "./options.js";
 import {
-  keysOf,
+  CALL_OPTIONS,
+  milliseconds,
+  settingsOf,
+  split,
+  type CallOptions,
+  type ClientOptions,
+  type Settings,
+} from "./options.js";
+import {
+  bytesOf,
+  DELETE_OPTIONS,
+  GET_OPTIONS,
+  KEY_RANGE,
   op,
+  PUT_OPTIONS,
+  RANGE_OPTIONS,
+  withKeys,
   type DeleteOptions,
   type GetOptions,
   type KeyRange,
@@ -45,6 +61,12 @@ export interface WatchOptions
    */
   readonly requireLeader?: boolean;
 }
+
+const WATCH_OPTIONS = [
+  ...KEY_RANGE,
+  ...fieldsOf("WatchCreateRequest", "streamId", "watchId", "key", "rangeEnd", "fragment"),
+  "requireLeader",
+];
 
 /**
  * A client for a zetcd cluster. It connects on the first call, and fails over to another member if the connection is
@@ -84,25 +106,29 @@ export class Client {
 
   /** Reads a single key. Resolves to undefined if the key does not exist. */
   async get(key: Bytes, options: GetOptions & CallOptions = {}): Promise<KeyValue | undefined> {
-    return (await this.call(op.get(key, options), options)).kvs[0];
+    const [fields, patience] = split("get", options, GET_OPTIONS);
+    return (await this.call(op.get(key, fields), patience)).kvs[0];
   }
 
   /** Reads a range of keys. The response includes the revision at which they were read. */
   async range(key: Bytes, options: GetOptions & KeyRange & CallOptions = {}): Promise<RangeResponse> {
-    return this.call(op.get(key, options), options);
+    const [fields, patience] = split("range", options, RANGE_OPTIONS);
+    return this.call(op.get(key, fields), patience);
   }
 
   async put(key: Bytes, value: Bytes, options: PutOptions & CallOptions = {}): Promise<PutResponse> {
-    return this.call(op.put(key, value, options), options);
+    const [fields, patience] = split("put", options, PUT_OPTIONS);
+    return this.call(op.put(key, value, fields), patience);
   }
 
   /** Writes a key that expires after `ttl` seconds unless it is written again. */
   async putWithTtl(key: Bytes, value: Bytes, ttl: number, options: CallOptions = {}): Promise<PutTTLResponse> {
-    return this.call({ kind: "PutTTLRequest", key, value, ttl }, options);
+    return this.call({ kind: "PutTTLRequest", key, value: required("PutTTLRequest.value", value), ttl }, options);
   }
 
   async delete(key: Bytes, options: DeleteOptions & KeyRange & CallOptions = {}): Promise<DeleteRangeResponse> {
-    return this.call(op.delete(key, options), options);
+    const [fields, patience] = split("delete", options, DELETE_OPTIONS);
+    return this.call(op.delete(key, fields), patience);
   }
 
   async txn(txn: Txn, options: CallOptions = {}): Promise<TxnResponse> {
@@ -111,12 +137,16 @@ export class Client {
 
   /** Starts a watch. Resolves once the server has created the watch, so no later change can be missed. */
   async watch(key: Bytes, options: WatchOptions = {}): Promise<Watch> {
-    const { timeout = this.#settings.timeout, signal, requireLeader = false, prefix, rangeEnd, ...rest } = options;
-    const range = keysOf(key, { ...(prefix && { prefix }), ...(rangeEnd !== undefined && { rangeEnd }) });
-    const request = { ...rest, kind: "WatchCreateRequest", ...range, fragment: true } as const;
+    const [{ requireLeader, ...fields }, { timeout = this.#settings.timeout, signal }] = split(
+      "watch",
+      options,
+      WATCH_OPTIONS,
+    );
+    const isGuarded = flag("requireLeader", requireLeader);
+    const request = { kind: "WatchCreateRequest", ...withKeys(key, fields), fragment: true } as const;
     const patience = { timeout: milliseconds("timeout", timeout), ...(signal && { signal }) };
     const watch = await Watch.open(this.#session, request, patience);
-    if (requireLeader) this.#guard(watch);
+    if (isGuarded) this.#guard(watch);
     return watch;
   }
 
@@ -128,25 +158,26 @@ export class Client {
   /** Acquires the lock `name`, waiting until it becomes available. */
   async lock(name: Bytes, options: LockOptions = {}): Promise<Lock> {
     const contender = await Contender.enter(this.#context, name, options);
-    return new Lock(contender, (await contender.win("", true, options.signal)) ?? 0n);
+    return new Lock(contender, (await contender.win("", true)) ?? 0n);
   }
 
   /** Acquires the lock `name` if it is available. Otherwise, resolves to undefined. */
   async tryLock(name: Bytes, options: LockOptions = {}): Promise<Lock | undefined> {
     const contender = await Contender.enter(this.#context, name, options);
-    const token = await contender.win("", false, options.signal);
+    const token = await contender.win("", false);
     return token === undefined ? undefined : new Lock(contender, token);
   }
 
   /** Waits until this process becomes the leader of the election `name`, and publishes `value` to observers. */
   async campaign(name: Bytes, value: Bytes, options: LockOptions = {}): Promise<Leadership> {
+    const published = bytesOf(value);
     const contender = await Contender.enter(this.#context, name, options);
-    return new Leadership(contender, (await contender.win(value, true, options.signal)) ?? 0n);
+    return new Leadership(contender, (await contender.win(published, true)) ?? 0n);
   }
 
   /** Returns the key and value of an election's current leader, or undefined if there is no leader. */
-  leader(name: Bytes, options: CallOptions = {}): Promise<KeyValue | undefined> {
-    return findLeader(this, name, options);
+  async leader(name: Bytes, options: CallOptions = {}): Promise<KeyValue | undefined> {
+    return findLeader(this, name, only("leader", options, CALL_OPTIONS));
   }
 
   /**
@@ -154,13 +185,13 @@ export class Client {
    * when there is no leader.
    */
   observe(name: Bytes, options: CallOptions = {}): AsyncGenerator<KeyValue | undefined, undefined> {
-    return observe(this, name, options);
+    return observe(this, name, only("observe", options, CALL_OPTIONS));
   }
 
   /** Sends an arbitrary protocol request, such as `{ kind: "MemberListRequest" }`. */
   call<R extends Request>(request: R, options: CallOptions = {}): Promise<Responses[R["kind"]]> {
     return new Promise((resolve, reject) => {
-      const { timeout = this.#settings.timeout, signal } = options;
+      const { timeout = this.#settings.timeout, signal } = only(request.kind, options, CALL_OPTIONS);
       signal?.throwIfAborted();
       const deadline = now() + milliseconds("timeout", timeout);
       const call = new Call(

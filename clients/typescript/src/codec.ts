@@ -145,11 +145,13 @@ function coderOf(type: FieldType): Coder {
 class MessageCoder implements Coder {
   readonly #name: string;
   readonly #tag: number | null;
+  readonly #names: ReadonlySet<string>;
   #fields: readonly FieldCoder[] | undefined;
 
   constructor(name: string) {
     this.#name = name;
     this.#tag = MESSAGES[name]?.tag ?? null;
+    this.#names = new Set([...(this.#tag === null ? [] : ["kind"]), ...fieldsOf(name)]);
   }
 
   /** The field coders. They are created lazily because message types can be recursive. */
@@ -164,6 +166,9 @@ class MessageCoder implements Coder {
   write(writer: Writer, value: unknown): void {
     if (typeof value !== "object" || value === null) throw mismatch(this.#name, value);
     const fields = this.#all;
+    for (const name of Object.keys(value)) {
+      if (!this.#names.has(name)) throw new CodecError(`unknown field "${name}"; use ${[...this.#names].join(", ")}`);
+    }
     writer.array(fields.length + (this.#tag === null ? 0 : 1));
     if (this.#tag !== null) writer.int(this.#tag);
     for (const field of fields) {
@@ -233,6 +238,11 @@ function messageCoder(name: string): MessageCoder {
     coders.set(name, coder);
   }
   return coder;
+}
+
+/** Returns the names of a message's fields, except for the given ones. */
+export function fieldsOf(message: string, ...except: readonly string[]): string[] {
+  return (MESSAGES[message]?.fields ?? []).map(([name]) => name).filter((name) => !except.includes(name));
 }
 
 /** Converts a default value from the schema to the client's representation. */

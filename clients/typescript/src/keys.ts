@@ -5,6 +5,7 @@ import { resolve } from "node:path";
 
 import { curveKeyPair } from "zeromq";
 
+import { only } from "./arguments.js";
 import { invalidArgument } from "./errors.js";
 import { messageOf, type Log } from "./log.js";
 
@@ -12,6 +13,8 @@ const Z85 = "0123456789abcdefghijklmnopqrstuvwxyzABCDEFGHIJKLMNOPQRSTUVWXYZ.-:+=
 const Z85_KEY = /^[0-9a-zA-Z.\-:+=^!/*?&<>()[\]{}@%$#]{40}$/;
 /** The PKCS #8 prefix for an X25519 secret key (RFC 8410). */
 const PKCS8_HEAD = Buffer.from("302e020100300506032b656e04220420", "hex");
+const KEY_OPTIONS = ["serverKeys", "publicKey", "secretKey"];
+const FILE_OPTIONS = ["serverKeysFile", "keyFile"];
 
 /** Keys for connecting to members that require encryption. Each key is a 40-character Z85 string. */
 export interface CurveOptions {
@@ -45,10 +48,12 @@ export interface Keys {
  */
 export function keySource(options: CurveOptions | CurveFiles, log: Log): () => Keys {
   const anonymous = curveKeyPair();
+  only("curve", options, [...KEY_OPTIONS, ...FILE_OPTIONS]);
   if (!("serverKeysFile" in options)) {
-    const given = { ...anonymous, ...checked(options) };
+    const given = { ...anonymous, ...checked(only("curve without serverKeysFile", options, KEY_OPTIONS)) };
     return () => given;
   }
+  only("curve with serverKeysFile", options, FILE_OPTIONS);
   // Use absolute paths in case the program changes its working directory.
   const [servers, own] = [resolve(options.serverKeysFile), options.keyFile ? resolve(options.keyFile) : undefined];
   const read = (): Keys => ({

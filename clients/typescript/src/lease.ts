@@ -1,7 +1,8 @@
 /** Leases that the client keeps alive for as long as the application needs them. */
+import { only } from "./arguments.js";
 import type { Context } from "./claim.js";
-import { ZetcdError } from "./errors.js";
-import type { CallOptions } from "./options.js";
+import { invalidArgument, ZetcdError } from "./errors.js";
+import { CALL_OPTIONS, type CallOptions } from "./options.js";
 
 /** A lease is renewed once this fraction of its TTL has elapsed. */
 const RENEW_SHARE = 1 / 3;
@@ -31,6 +32,7 @@ export class Lease {
   }
 
   static async grant(context: Context, ttl: number, options: CallOptions): Promise<Lease> {
+    if (!(ttl >= 1)) throw invalidArgument(`ttl ${ttl}: expected at least 1 second`);
     const begun = performance.now();
     const granted = await context.client.call({ kind: "LeaseGrantRequest", ttl }, options);
     return new Lease(context, granted.id, granted.ttl, begun);
@@ -63,7 +65,7 @@ export class Lease {
    */
   async revoke(options: CallOptions = {}): Promise<void> {
     // Ignore the lease's own signal, which would otherwise abort the revocation.
-    const { signal, ...patience } = options;
+    const { signal, ...patience } = only("revoke", options, CALL_OPTIONS);
     const given = signal === this.signal ? patience : options;
     this.end("the lease was revoked");
     let unknown: ZetcdError | undefined;

@@ -4,12 +4,14 @@
  */
 import { setTimeout as sleep } from "node:timers/promises";
 
+import { unlessAborted } from "./abort.js";
+import { only } from "./arguments.js";
 import { Claim, Cleanup, type Context } from "./claim.js";
 import type { Client, WatchOptions } from "./client.js";
-import { WatchCompactedError, ZetcdError } from "./errors.js";
-import type { Lease } from "./lease.js";
+import { invalidArgument, WatchCompactedError, ZetcdError } from "./errors.js";
+import { Lease } from "./lease.js";
 import type { Compare, KeyValue, TxnResponse } from "./messages.js";
-import type { CallOptions } from "./options.js";
+import { CALL_OPTIONS, milliseconds, split, type CallOptions } from "./options.js";
 import { bytesOf, compare, op, type Txn } from "./requests.js";
 import type { Bytes } from "./schema.js";
 
@@ -33,6 +35,8 @@ export interface LockOptions {
    * An existing lease to use instead of creating one. Attempts that share both a lease and a name run one at a time.
    */
   readonly lease?: Lease;
+  /** How long to wait for the lock, in milliseconds. By default, there is no limit. */
+  readonly timeout?: number;
   /** A signal that cancels the wait. */
   readonly signal?: AbortSignal;
 }
@@ -80,9 +84,12 @@ export class Lock {
    * Releases the lock. If this fails, the client keeps trying for as long as the lease is alive, and calling the method
    * again waits for that pending release.
    */
-  async release(): Promise<void> {
+  async release(options: CallOptions = {}): Promise<void> {
+    const { timeout = this.#contender.context.settings.timeout, signal } = only("release", options, CALL_OPTIONS);
+    const patience = milliseconds("timeout", timeout);
     this.#isReleased = true;
-    await this.#contender.leave(this.#contender.context.settings.timeout);
+    // Ignore the lock's own signal, which the release itself may abort.
+    await unlessAborted(this.#contender.leave(patience), signal === this.signal ? undefined : signal);
   }
 
   async [Symbol.asyncDispose](): Promise<void> {
@@ -93,9 +100,9 @@ export class Lock {
 /** The leadership held by the winner of an election. Call `release` to resign. */
 export class Leadership extends Lock {
   /** Updates the value that observers see for the leader. Fails if this process is no longer the leader. */
-  async proclaim(value: Bytes): Promise<void> {
+  async proclaim(value: Bytes, options: CallOptions = {}): Promise<void> {
     const write = op.put(this.key, value, { lease: this.lease.id });
-    const { succeeded } = await transact(this.client, { if: [this.isOwner()], then: [write] });
+    const { succeeded } = await transact(this.client, { if: [this.isOwner()], then: [write] }, options);
     if (!succeeded) throw new ZetcdError("ElectionNotLeader", "election: not leader", { number: 70 });
   }
 }
@@ -112,31 +119,45 @@ export class Contender {
 
   private constructor(
     readonly context: Context,
-    name: Bytes,
+    prefix: Buffer,
     readonly lease: Lease,
     readonly ownsLease: boolean,
+    /** The caller's signal, and the deadline on the `performance.now()` clock. */
+    readonly patience: { readonly signal: AbortSignal | undefined; readonly deadline: number | undefined },
   ) {
     this.#client = context.client;
-    this.#prefix = prefixOf(name);
+    this.#prefix = prefix;
     this.key = Buffer.concat([this.#prefix, Buffer.from(lease.id.toString(16))]);
   }
 
-  static async enter(
-    context: Context,
-    name: Bytes,
-    { ttl = TTL_SECONDS, lease, signal }: LockOptions,
-  ): Promise<Contender> {
+  static async enter(context: Context, name: Bytes, options: LockOptions): Promise<Contender> {
+    const [{ ttl, lease }, patience] = split("lock", options, ["ttl", "lease"]);
+    if (lease !== undefined && !(lease instanceof Lease)) {
+      throw invalidArgument("lease: expected what client.lease() returns");
+    }
+    if (lease !== undefined && ttl !== undefined) {
+      throw invalidArgument("a lease has its own ttl; pass only one of them");
+    }
+    const { timeout, signal } = patience;
+    const deadline = timeout === undefined ? undefined : performance.now() + milliseconds("timeout", timeout);
+    const prefix = prefixOf(name);
     signal?.throwIfAborted();
-    const own = lease ?? (await context.client.lease(ttl, signal ? { signal } : {}));
-    return new Contender(context, name, own, lease === undefined);
+    const own = lease ?? (await context.client.lease(ttl ?? TTL_SECONDS, patience));
+    return new Contender(context, prefix, own, lease === undefined, { signal, deadline });
   }
 
   /**
    * Waits until the lock is acquired and returns the fencing token. If `isPatient` is false and the lock has another
    * owner, returns undefined instead of waiting.
    */
-  async win(value: Bytes, isPatient: boolean, given?: AbortSignal): Promise<bigint | undefined> {
-    const signal = AbortSignal.any(given === undefined ? [this.lease.signal] : [given, this.lease.signal]);
+  async win(value: Bytes, isPatient: boolean): Promise<bigint | undefined> {
+    const { signal: given, deadline } = this.patience;
+    const late = new AbortController();
+    const giveUp = (): void => {
+      late.abort(new ZetcdError("DeadlineExceeded", "the lock was not acquired in time", { code: 4, retryable: true }));
+    };
+    const timer = deadline === undefined ? undefined : setTimeout(giveUp, Math.max(deadline - performance.now(), 1));
+    const signal = AbortSignal.any([...(given ? [given] : []), this.lease.signal, late.signal]);
     let isOwner = false;
     try {
       this.#claim = await Claim.take(this.context, this, isPatient, signal);
@@ -148,6 +169,7 @@ export class Contender {
       isOwner = true;
       return this.#token;
     } finally {
+      clearTimeout(timer);
       // Leave the queue, so that other contenders do not wait behind an abandoned attempt.
       if (!isOwner) await this.leave(LEAVE_MS).catch(() => undefined);
     }
@@ -208,6 +230,7 @@ export class Contender {
         else if ((await this.#client.get(this.key, { signal }))?.createRevision === this.#token) return;
         else throw expired();
       } catch (error) {
+        signal.throwIfAborted();
         if (!(error instanceof ZetcdError) || !error.retryable) throw error;
         await sleep(RETRY_MS, undefined, { signal }).catch(() => undefined);
       }

@@ -1,4 +1,5 @@
 /** Defines and validates the client options. */
+import { only } from "./arguments.js";
 import { invalidArgument } from "./errors.js";
 import { keySource, type CurveFiles, type CurveOptions, type Keys } from "./keys.js";
 import { detached, type Log } from "./log.js";
@@ -41,6 +42,9 @@ export interface CallOptions {
   readonly signal?: AbortSignal;
 }
 
+export const CALL_OPTIONS = ["timeout", "signal"] as const;
+const CLIENT_OPTIONS = ["endpoints", "timeout", "connectTimeout", "user", "password", "token", "curve", "name", "log"];
+
 export interface Settings {
   readonly endpoints: readonly string[];
   readonly timeout: number;
@@ -55,7 +59,7 @@ export interface Settings {
 }
 
 export function settingsOf(options: ClientOptions): Settings {
-  const given = options.endpoints ?? DEFAULT_ENDPOINT;
+  const given = only("Client", options, CLIENT_OPTIONS).endpoints ?? DEFAULT_ENDPOINT;
   const texts = typeof given === "string" ? given.split(",") : given;
   const endpoints = [...new Set(texts.filter((text) => text.trim() !== "").map(parseEndpoint))];
   if (endpoints.length === 0) throw invalidArgument("endpoints: there is none");
@@ -63,6 +67,7 @@ export function settingsOf(options: ClientOptions): Settings {
     const text: unknown = options[name] ?? "";
     if (typeof text !== "string" || !text.isWellFormed()) throw invalidArgument(`${name}: expected a text`);
   }
+  if (options.password && !options.user) throw invalidArgument("password: it needs a user");
   const log = detached(options.log);
   return {
     endpoints,
@@ -89,7 +94,20 @@ export function parseEndpoint(text: string): string {
   return `tcp://${host}:${Number(port)}`;
 }
 
-export function milliseconds(name: string, value: number): number {
+export function milliseconds(name: string, value: unknown): number {
+  if (typeof value !== "number") {
+    throw invalidArgument(`${name}: expected milliseconds as a number, not ${typeof value}`);
+  }
   if (value >= 1 && value <= TIMEOUT_MS_MAX) return value;
   throw invalidArgument(`${name} ${value}: expected 1 to ${TIMEOUT_MS_MAX} milliseconds`);
+}
+
+/** Checks a call's options against `names`, and separates the timeout and the signal from the request's options. */
+export function split<Options extends CallOptions>(
+  what: string,
+  options: Options,
+  names: readonly string[],
+): [Omit<Options, keyof CallOptions>, CallOptions] {
+  const { timeout, signal, ...rest } = only(what, options, [...names, ...CALL_OPTIONS]);
+  return [rest, { ...(timeout !== undefined && { timeout }), ...(signal && { signal }) }];
 }

@@ -1,4 +1,6 @@
 /** Helpers for building key ranges, transaction operations and transaction conditions. */
+import { flag, only, required } from "./arguments.js";
+import { fieldsOf } from "./codec.js";
 import { invalidArgument } from "./errors.js";
 import type {
   Compare,
@@ -23,11 +25,22 @@ export type GetOptions = Omit<RangeRequest, "kind" | "key" | "rangeEnd">;
 export type PutOptions = Omit<PutRequest, "kind" | "key" | "value">;
 export type DeleteOptions = Omit<DeleteRangeRequest, "kind" | "key" | "rangeEnd">;
 
-/** Returns the key and range end to use in a request. */
-export function keysOf(key: Bytes, { prefix = false, rangeEnd }: KeyRange): { key: Bytes; rangeEnd: Bytes } {
-  if (!prefix) return { key, rangeEnd: rangeEnd ?? "" };
+export const KEY_RANGE = ["prefix", "rangeEnd"] as const;
+export const GET_OPTIONS = fieldsOf("RangeRequest", "key", "rangeEnd");
+export const RANGE_OPTIONS = [...KEY_RANGE, ...GET_OPTIONS];
+export const PUT_OPTIONS = fieldsOf("PutRequest", "key", "value");
+export const DELETE_OPTIONS = [...KEY_RANGE, ...fieldsOf("DeleteRangeRequest", "key", "rangeEnd")];
+
+/** Returns the fields of a request: the key, the range end that `options` select, and the remaining options. */
+export function withKeys<Options extends KeyRange>(
+  key: Bytes,
+  { prefix, rangeEnd, ...rest }: Options,
+): Omit<Options, keyof KeyRange> & { key: Bytes; rangeEnd: Bytes } {
+  if (!flag("prefix", prefix)) return { ...rest, key, rangeEnd: rangeEnd ?? "" };
+  if (rangeEnd !== undefined) throw invalidArgument("prefix and rangeEnd select different keys; pass only one of them");
   const first = bytesOf(key);
-  return first.length === 0 ? { key: "\0", rangeEnd: "\0" } : { key: first, rangeEnd: prefixEnd(first) };
+  if (first.length === 0) return { ...rest, key: "\0", rangeEnd: "\0" };
+  return { ...rest, key: first, rangeEnd: prefixEnd(first) };
 }
 
 /** Copies a key or value into a new buffer. */
@@ -52,23 +65,22 @@ export function prefixEnd(prefix: Bytes): Buffer {
 /** Builders for transaction operations. */
 export const op = {
   get: (key: Bytes, options: GetOptions & KeyRange = {}): RangeRequest => ({
-    ...options,
     kind: "RangeRequest",
-    ...keysOf(key, options),
+    ...withKeys(key, only("op.get", options, RANGE_OPTIONS)),
   }),
-  put: (key: Bytes, value: Bytes, options: PutOptions = {}): PutRequest => {
-    // Types are not enforced at run time, and a missing value would otherwise be written as an empty value.
-    if ((value as unknown) === undefined) throw invalidArgument("PutRequest.value: there is none");
-    return { ...options, kind: "PutRequest", key, value };
-  },
+  put: (key: Bytes, value: Bytes, options: PutOptions = {}): PutRequest => ({
+    ...only("op.put", options, PUT_OPTIONS),
+    kind: "PutRequest",
+    key,
+    value: required("PutRequest.value", value),
+  }),
   delete: (key: Bytes, options: DeleteOptions & KeyRange = {}): DeleteRangeRequest => ({
-    ...options,
     kind: "DeleteRangeRequest",
-    ...keysOf(key, options),
+    ...withKeys(key, only("op.delete", options, DELETE_OPTIONS)),
   }),
   txn: (txn: Txn): TxnRequest => ({
     kind: "TxnRequest",
-    compare: txn.if ?? [],
+    compare: only("txn", txn, ["if", "then", "else"]).if ?? [],
     success: txn.then ?? [],
     failure: txn.else ?? [],
   }),
@@ -95,12 +107,17 @@ const RESULTS: Readonly<Record<Relation, CompareResult>> = {
 type Condition<Operand> = (key: Bytes, relation: Relation, operand: Operand, range?: KeyRange) => Compare;
 
 function condition(target: CompareTarget): Condition<Int | Bytes> {
-  return (key, relation, operand, range = {}) => ({
-    ...keysOf(key, range),
-    result: RESULTS[relation],
-    target,
-    operand,
-  });
+  return (key, relation, operand, range = {}) => {
+    if (!Object.hasOwn(RESULTS, relation)) {
+      throw invalidArgument(`compare: unknown relation "${relation}"; use ${Object.keys(RESULTS).join(", ")}`);
+    }
+    const isNumber = typeof required("compare: the operand", operand) === "number" || typeof operand === "bigint";
+    if (isNumber === (target === "VALUE")) {
+      const expected = isNumber ? "a text or a Uint8Array" : "a number or a bigint";
+      throw invalidArgument(`compare: expected ${expected} as the operand, not ${typeof operand}`);
+    }
+    return { ...withKeys(key, only("compare", range, KEY_RANGE)), result: RESULTS[relation], target, operand };
+  };
 }
 
 /**

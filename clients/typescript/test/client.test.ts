@@ -5,30 +5,14 @@ import { createServer as createHttpServer } from "node:http";
 import { createServer, type AddressInfo } from "node:net";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
-import { test, type TestContext } from "node:test";
+import { test } from "node:test";
 
 import { curveKeyPair } from "zeromq";
 
-import { Client, compare, op, prefixEnd, ZetcdError, type ClientOptions } from "../src/index.js";
+import { Client, compare, op, prefixEnd, ZetcdError } from "../src/index.js";
 import { keySource } from "../src/keys.js";
 import { FRAMES } from "../src/messages.js";
-import { Gateway, header, resolvable, type Received } from "./gateway.js";
-
-type Answer = (received: Received, gateway: Gateway) => void;
-
-async function connected(
-  context: TestContext,
-  answer: Answer,
-  options: ClientOptions = {},
-): Promise<[Client, Gateway]> {
-  const gateway = await new Gateway(answer).start();
-  const client = new Client({ endpoints: gateway.endpoint, timeout: 60_000, ...options });
-  context.after(() => {
-    client.close();
-    gateway.stop();
-  });
-  return [client, gateway];
-}
+import { connected, Gateway, header, resolvable, type Answer, type Received } from "./gateway.js";
 
 const fails = (reason: string, outcome: string) => (error: unknown) => {
   assert.ok(error instanceof ZetcdError);

@@ -1,8 +1,11 @@
 /** A fake member for tests, implemented as a ROUTER socket whose responses are scripted by the test. */
+import type { TestContext } from "node:test";
+
 import { Router } from "zeromq";
 
 import { decode } from "../src/codec.js";
 import { frameType, HEADER_BYTES, packFrame, requestIdOf } from "../src/frame.js";
+import { Client, type ClientOptions } from "../src/index.js";
 import { ERRORS, FRAMES, MESSAGES } from "../src/messages.js";
 
 export interface Received {
@@ -75,6 +78,23 @@ export class Gateway {
       else if (type !== FRAMES.GOAWAY) this.#answer(received, this);
     }
   }
+}
+
+export type Answer = (received: Received, gateway: Gateway) => void;
+
+/** Starts a gateway and a client for it, and stops both when the test ends. */
+export async function connected(
+  context: TestContext,
+  answer: Answer,
+  options: ClientOptions = {},
+): Promise<[Client, Gateway]> {
+  const gateway = await new Gateway(answer).start();
+  const client = new Client({ endpoints: gateway.endpoint, timeout: 60_000, ...options });
+  context.after(() => {
+    client.close();
+    gateway.stop();
+  });
+  return [client, gateway];
 }
 
 /** Returns a promise together with the function that resolves it. */
