@@ -29,6 +29,7 @@ _BURST_FRAMES: Final = 4_000
 #: How long to watch for a request that the client should be holding back. This delay can never cause a correct client
 #: to fail.
 _QUIET_SECONDS: Final = 0.2
+_REDIRECT_SECONDS: Final = 1.0
 _WELCOME: Final = {
     "minor": 0,
     "features": FEATURES,
@@ -63,12 +64,18 @@ class Stage:
         self._ignored: list[str] = []
         #: The features requested in the most recent HELLO.
         self._features: list[str] = []
+        #: The gateway that the client's latest search asked last.
+        self._found = -1
 
     async def step(self, step: dict[str, Any]) -> None:
         """Execute one step. The step's first key determines its type."""
         name, value = next(iter(step.items()))
         rest = {key: each for key, each in step.items() if key != name}
         await getattr(self, f"_{name}")(value, **rest)
+
+    def lacks(self, feature: str) -> bool:
+        """Return whether the client has opened a session without requesting an optional ``feature``."""
+        return bool(feature and self._connection) and feature not in self._features
 
     @property
     def _session(self) -> Connection:
@@ -97,6 +104,8 @@ class Stage:
                 raise Failed("HELLO does not ask for the feature fence")
             if where == "elsewhere" and earlier and not self._gateways.has_moved_from(earlier):
                 raise Failed("the client came back to the member that it had to leave")
+            if where == "found" and connection.gateway != self._found:
+                raise Failed("the client does not move to the member that has a leader")
             connection.send("WELCOME", 0, encode("Welcome", _WELCOME | fields))
             # Check that the client is still connected. If WELCOME arrived too late, the client has abandoned this
             # connection and will open a new one.
@@ -236,6 +245,34 @@ class Stage:
             fields["first_unread_id"] = self._requests[unread]
         self._session.send("GOAWAY", 0, encode("GoAway", fields))
 
+    async def _redirect(self, answers: list[str]) -> None:
+        """Send REDIRECT, and give each of the client's next connections one of the answers."""
+        session, requested = self._session, self._features
+        asked = {session.gateway}
+        for answer in answers:
+            hello = asyncio.create_task(self._hello())
+            try:
+                # Like a member, repeat the frame, because the client may still be finishing its previous search.
+                while len(asked) == 1 and not hello.done():
+                    session.send("REDIRECT", 0)
+                    await asyncio.wait((hello,), timeout=_REDIRECT_SECONDS)
+                connection = await hello
+            finally:
+                hello.cancel()
+            if connection.gateway in asked:
+                raise Failed("the client does not ask each of the other members once")
+            asked.add(connection.gateway)
+            if answer == "cut":
+                connection.cut()
+            elif answer != "silence":
+                features = [*FEATURES, "leaderless"] if answer == "leaderless" else FEATURES
+                connection.send("WELCOME", 0, encode("Welcome", _WELCOME | {"features": features}))
+            while frame := await connection.frames.get():
+                if frame.kind != "GOAWAY":
+                    raise Failed(f"a search sends {frame}")
+            self._found = connection.gateway
+        self._connection, self._features = session, requested
+
     async def _stream(self, to: str, first: int, last: int) -> None:
         """Send one event per revision, pausing whenever the stream runs out of credit."""
         stream = self._requests[to]
@@ -336,6 +373,8 @@ async def play(dialogue: dict[str, Any], driver: Driver) -> str:
         for step in dialogue["steps"]:
             async with asyncio.timeout(STEP_SECONDS):
                 await stage.step(step)
+            if stage.lacks(dialogue.get("needs", "")):
+                break
         step = {"client": "close"}
         # Keep the ports open until the client has closed, or it might connect to the next server that uses them.
         closed = await asyncio.wait_for(driver.tell("close"), STEP_SECONDS)

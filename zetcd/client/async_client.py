@@ -147,6 +147,8 @@ class AsyncClient(AsyncCalls):
             session.lost(number, loss, now)
         if now >= session.wake_at:
             session.handle_timer(now)
+            if now >= session.search_at:
+                session.searched(transport.search(now), now)
         if len(frames) >= RECEIVE_FRAMES_MAX:
             self._schedule_iteration()
         self._flush()

@@ -194,6 +194,8 @@ class Client(Calls):
                 session.lost(transport.number, loss, now)
             if now >= session.wake_at:
                 session.handle_timer(now)
+                if now >= session.search_at:
+                    session.searched(transport.search(now), now)
         except BaseException:
             self._recover()
             raise

@@ -6,7 +6,9 @@ from enum import IntEnum
 from random import Random
 from typing import Final, NamedTuple
 
-from zetcd.messages.client import GoAway
+from zetcd import __version__
+from zetcd.messages.client import ClientHello, FrameType, GoAway, pack_frame
+from zetcd.messages.codec import encode
 
 #: When a member shuts down, its clients spread their reconnection attempts over this interval.
 _GOAWAY_SPREAD_SECONDS: Final = 0.1
@@ -36,6 +38,12 @@ class Connection(NamedTuple):
 
     number: int
     endpoint: str
+
+
+def hello_frame(client: str, features: tuple[str, ...] = (), token: str = "") -> bytes:
+    """Return the frame that opens a session for the program named ``client``."""
+    hello = ClientHello(features=features, client=f"{client}/{__version__}", token=token)
+    return pack_frame(FrameType.HELLO, 0, encode(hello))
 
 
 def backoff_delay(rng: Random, first: float, longest: float, attempts: int) -> float:

@@ -42,6 +42,11 @@ class ReconnectPolicy:
         self.failures += 1
         self._position += moves
 
+    def choose(self, endpoint: str) -> None:
+        """Make ``endpoint`` the next one, without a delay."""
+        self._position = self._options.endpoints.index(endpoint)
+        self.skip_backoff()
+
     def skip_backoff(self) -> None:
         """Skip the next reconnect delay, because the client is closing the connection deliberately."""
         self.failures = -1

@@ -10,6 +10,7 @@ After each call, the adapter acts on the following attributes:
     outbox       the frames to send on the connection, in order
     completed    the calls that have completed
     watches      ``watches.woken`` lists the watches that have data to read or have just opened
+    search_at    when to take the next step of the search for a member that has a leader, and report it to `searched`
 
 States
     IDLE ──call──> CONNECTING ──WELCOME──> READY <──token──> LOGGING_IN
@@ -36,10 +37,15 @@ from heapq import heappop, heappush
 from random import Random
 from typing import Final
 
-from zetcd import __version__
 from zetcd.client.arguments import validate_and_encode
 from zetcd.client.call import Call, lost_in_flight, unknown_outcome
-from zetcd.client.connection import Connection, SessionState, backoff_delay, pause_after_goaway
+from zetcd.client.connection import (
+    Connection,
+    SessionState,
+    backoff_delay,
+    hello_frame,
+    pause_after_goaway,
+)
 from zetcd.client.fence import Fence
 from zetcd.client.log import logger
 from zetcd.client.login import Login, is_auth_not_required
@@ -77,8 +83,8 @@ from zetcd.messages.auth import AuthenticateResponse
 from zetcd.messages.client import (
     FENCE,
     HEADER_BYTES,
+    REDIRECT,
     WATCH_CREDIT_INITIAL,
-    ClientHello,
     FrameHeader,
     FrameType,
     Welcome,
@@ -90,7 +96,6 @@ from zetcd.messages.kv import RangeResponse
 from zetcd.messages.watch import WatchCreateRequest, WatchResponse
 
 # Use plain integers, because packing and comparing an IntEnum takes three times as long.
-_HELLO: Final = int(FrameType.HELLO)
 _REQ: Final = int(FrameType.REQ)
 _RES: Final = int(FrameType.RES)
 _CANCEL: Final = int(FrameType.CANCEL)
@@ -105,6 +110,8 @@ _NOT_FENCED: Final = (
 _NEVER: Final = float("inf")
 #: How often idle watches request a progress notification.
 _PROGRESS_SECONDS: Final = 4.0
+#: How often a search for a member that has a leader checks its connection.
+_SEARCH_STEP_SECONDS: Final = 0.02
 #: The largest value that fits in a frame's deadline field.
 _DEADLINE_MS_MAX: Final = 2**32 - 1
 
@@ -147,6 +154,7 @@ class ClientSession:
         self._last_iteration = 0.0
         #: The time at which the current state's timer fires.
         self._timer_at = _NEVER
+        self.search_at = _NEVER
         #: A lower bound on the earliest deadline of any pending call.
         self._deadline_at = _NEVER
         self._handlers: dict[int, Callable[[FrameHeader, memoryview, float], None]] = {
@@ -157,6 +165,7 @@ class ClientSession:
             FrameType.PING: self._on_ping,
             FrameType.PONG: self._on_pong,
             FrameType.GOAWAY: self._on_goaway,
+            FrameType.REDIRECT: self._on_redirect,
         }
 
     def frames_expected(self) -> int:
@@ -537,6 +546,18 @@ class ClientSession:
         error = Stopped(goaway.reason)
         self._end_connection(error, now, pause=pause, first_unread_id=goaway.first_unread_id)
 
+    def _on_redirect(self, header: FrameHeader, body: memoryview, now: float) -> None:
+        if not header.request_id and len(self.options.endpoints) > 1:
+            self.search_at = min(self.search_at, now)
+
+    def searched(self, better: str | None, now: float) -> None:
+        """Record a step of the search: an endpoint that has a leader, "" if none has, or None if it goes on."""
+        self.search_at = now + _SEARCH_STEP_SECONDS if better is None else _NEVER
+        if better and not self._has_inflight_write():
+            error = NotConnected(f"{self._endpoint}: {NoLeader.text}")
+            self._reconnects.choose(better)
+            self._end_connection(error, now, moves=False)
+
     # --- logging in ---------------------------------------------------------------------------------
 
     def adopt(self, user: str, password: str, token: str) -> None:
@@ -585,10 +606,8 @@ class ClientSession:
         self.connections_count += 1
         self.connection = Connection(self.connections_count, self._reconnects.endpoint)
         self.state = SessionState.CONNECTING
-        client = f"{self.options.client}/{__version__}"
-        hello = ClientHello(features=(FENCE,), client=client, token=self._login.token)
         self.outbox.clear()
-        self.outbox.append(pack_frame(_HELLO, 0, encode(hello)))
+        self.outbox.append(hello_frame(self.options.client, (FENCE, REDIRECT), self._login.token))
         self._timer_at = now + self.options.connect_timeout
 
     def lost(self, number: int, reason: str, now: float) -> None:
@@ -620,6 +639,7 @@ class ClientSession:
         logger().info("connection ended: %s", error)
         self.last_error = error
         self.connection = None
+        self.search_at = _NEVER
         self.outbox.clear()
         self._reconnects.ended(moves=moves)
         self._resume_writes()
@@ -680,7 +700,7 @@ class ClientSession:
         if self.state is SessionState.READY:
             self.outbox.append(pack_frame(_GOAWAY, 0))
         self.state = SessionState.CLOSED
-        self._timer_at = self._deadline_at = _NEVER
+        self._timer_at = self._deadline_at = self.search_at = _NEVER
         calls = [*self._inflight.values(), *self.fence.unresolved, *self._unsent()]
         waiters = [call.waiter for call in calls if not call.is_done]
         return waiters + [stream.waiter for stream in self.watches.active]
@@ -690,7 +710,7 @@ class ClientSession:
     @property
     def wake_at(self) -> float:
         """The monotonic time, in seconds, by which `handle_timer` must be called."""
-        wake_at = min(self._timer_at, self._deadline_at)
+        wake_at = min(self._timer_at, self._deadline_at, self.search_at)
         return min(wake_at, self._retries[0][0]) if self._retries else wake_at
 
     def wake(self, now: float) -> None:

@@ -23,6 +23,7 @@ from zetcd.client.curve import Keyring
 from zetcd.client.forks import OwnerProcess, keep_inherited
 from zetcd.client.options import ClientOptions, is_web
 from zetcd.client.ports import PortDiagnoser
+from zetcd.client.search import LeaderSearch
 from zetcd.client.session import ClientSession
 from zetcd.common.name_lookup import NameLookups, in_url, is_address
 from zetcd.errors import InvalidArgument, NotConnected, RetryClass
@@ -162,6 +163,9 @@ class Link(Protocol):
     def disconnect_reason(self) -> str:
         """Return the reason for the disconnect, or "" if the connection has not been lost."""
 
+    def search(self, now: float) -> str | None:
+        """Take a step of the search for a better endpoint, which ends with the connection. See `LeaderSearch.step`."""
+
     def disconnect(self) -> None:
         """Close the current connection, if any."""
 
@@ -228,14 +232,19 @@ class Transport:
 
     is_edge_triggered = True
 
-    def __init__(self, options: ClientOptions, frames_expected: Callable[[], int]) -> None:
+    def __init__(
+        self,
+        options: ClientOptions,
+        frames_expected: Callable[[], int],
+        keyring: Keyring | None = None,
+    ) -> None:
         """Create an unconnected transport. ``frames_expected`` returns the number of frames that the session expects.
 
         Raises:
             InvalidArgument: a key file is unreadable or invalid.
         """
         self.options = options
-        self._keyring = Keyring(options.curve)
+        self._keyring = keyring or Keyring(options.curve)
         self._frame_bytes_max = options.frame_bytes_max
         self._frames_expected = frames_expected
         self._endpoint = ""
@@ -258,6 +267,7 @@ class Transport:
         self._expected_peak = 0
         #: The total number of frames read as of the last queue limit update.
         self._moved_at = 0
+        self._search: LeaderSearch | None = None
 
     def for_child(self, options: ClientOptions, frames_owed: Callable[[], int]) -> Transport:
         return Transport(options, frames_owed)
@@ -411,8 +421,16 @@ class Transport:
             "" if self._permanent_failure else _LOST_EVENTS.get(kind, "the connection was closed")
         )
 
+    def search(self, now: float) -> str | None:
+        if self._search is None:
+            # Share the keys, because their files may have become unreadable.
+            self._search = LeaderSearch(Transport(self.options, lambda: 0, self._keyring))
+        return self._search.step(self._endpoint, now)
+
     def disconnect(self, linger_ms: int = 0) -> None:
         """Close any open sockets."""
+        if self._search is not None:
+            self._search.stop()
         if self._socket is not None and self._monitor is not None:
             self._socket.disable_monitor()
             self._monitor.close(0)
@@ -423,6 +441,8 @@ class Transport:
     def close(self) -> None:
         """Close the transport, waiting briefly for the final frame to be sent."""
         self.disconnect(_LINGER_MS)
+        if self._search is not None:
+            self._search.link.close()
         if self._names is not None:
             self._names.lookups.close()
         self._context.term()

@@ -108,6 +108,10 @@ BUDGETS: Final = "budgets"
 #: The feature name that a server advertises if all members support `FenceRequest`. Clients that request this feature
 #: receive a ``fence_secret``.
 FENCE: Final = "fence"
+#: The feature name that a client lists in `ClientHello` to receive REDIRECT frames.
+REDIRECT: Final = "redirect"
+#: Listed among the features in `Welcome` while the member has no leader.
+LEADERLESS: Final = "leaderless"
 
 
 class FrameType(IntEnum):
@@ -140,8 +144,8 @@ class FrameType(IntEnum):
     PONG = 11
     #: Closes the session. The body is a `GoAway` when sent by the server, and is empty when sent by the client.
     GOAWAY = 12
-    #: server → client: reserved for redirecting the client to another member. The current version never sends this
-    #: frame.
+    #: server → client: the member has long had no leader, so the client should look for one that has. The session
+    #: continues. This frame has no body.
     REDIRECT = 13
 
 

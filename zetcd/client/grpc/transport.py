@@ -168,6 +168,10 @@ class GrpcTransport:
         except OSError:
             return True
 
+    def search(self, now: float) -> str | None:
+        """Find nothing. On the etcd API, a member without a leader refuses calls, and the session moves on."""
+        return ""
+
     def disconnect(self) -> None:
         """Close the current connection, if any."""
         if self._relay is not None:

@@ -49,8 +49,10 @@ from zetcd.messages.client import (
     BUDGETS,
     FENCE,
     HEADER_BYTES,
+    LEADERLESS,
     MAGIC,
     NEED_LEADER,
+    REDIRECT,
     WRITE_RATE,
     ClientHello,
     FrameHeader,
@@ -248,6 +250,8 @@ class NativeGateway(ProtocolGateway):
         client = hello.client[:_CLIENT_CHARACTERS_MAX]
         session = Session(routing_id, self.watches.new_session_id(), client, now, owner)
         session.token = hello.token
+        if REDIRECT in hello.features:
+            session.redirect_at = now
         if FENCE in hello.features:
             self._make_secret(session)
         self._sessions[routing_id] = session
@@ -283,9 +287,10 @@ class NativeGateway(ProtocolGateway):
 
     def _welcome(self, session: Session, hello: ClientHello) -> Welcome:
         options = self._options
+        features = FEATURES if self.service.has_fences else _WITHOUT_FENCE
         return Welcome(
             minor=max(set(MINORS).intersection(hello.minors)),
-            features=FEATURES if self.service.has_fences else _WITHOUT_FENCE,
+            features=features if self.service.has_leader else (*features, LEADERLESS),
             cluster_id=options.cluster_id,
             member_id=options.node_id,
             member_name=options.member_name,
@@ -328,6 +333,10 @@ class NativeGateway(ProtocolGateway):
             deadline=now + timeout,
             body_bytes=len(frame) - HEADER_BYTES,
         )
+        if type(request) is SnapshotReadRequest:
+            # The client would lose its snapshot by leaving.
+            idle_at = pending.deadline + self._options.dead_after_seconds
+            session.redirect_at = max(session.redirect_at, idle_at)
         pending.credentials = session
         pending.write_id_start = session.write_id_start
         if header.deadline_ms:
@@ -617,6 +626,8 @@ class NativeGateway(ProtocolGateway):
             elif silence >= interval and now - session.pinged_at >= interval:
                 session.pinged_at = now
                 self._replies.send(session, pack_frame(_PING, 0))
+        if self.service.leader_absence.has_timed_out:
+            self._advise_leaving(now)
         for session in dead:
             self._watch.discard_unread(session)
             self._close_with_goaway(
@@ -626,6 +637,13 @@ class NativeGateway(ProtocolGateway):
         for routing_id, (frame, until) in farewells.items():
             if now < until:
                 self._replies.frames.append((routing_id, frame))
+
+    def _advise_leaving(self, now: float) -> None:
+        """Tell the clients to look for a member that has a leader."""
+        for session in self._sessions.values():
+            if now >= session.redirect_at:
+                session.redirect_at = now + self._options.ping_interval_seconds
+                self._replies.send(session, pack_frame(FrameType.REDIRECT, 0))
 
     def wake_at(self) -> float:
         has_work = self.watches.has_work or self._watch.can_send or self._replies.unsent_bytes()

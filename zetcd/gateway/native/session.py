@@ -36,6 +36,7 @@ class Session:
         "owner",
         "pending",
         "pinged_at",
+        "redirect_at",
         "routing_id",
         "session_id",
         "stream_bytes_confirmed",
@@ -72,6 +73,8 @@ class Session:
         self.last_seen = now
         #: When the last unanswered PING was sent, in monotonic seconds.
         self.pinged_at = float("-inf")
+        #: The earliest time for the next REDIRECT, which is never unless the client has asked for it.
+        self.redirect_at = float("inf")
         #: A session that is being sent away stays open until this time, even if it has no open request.
         self.lingers_until = 0.0
         self.pending: dict[int, Pending] = {}
