@@ -32,6 +32,14 @@ while signal.sigwait(wanted) != signal.SIGUSR1:
     count += 1
 os._exit(10 + count + len(signal.sigpending()))
 """
+#: A job that prints its process id, and exits with 0 after SIGTERM.
+TERMINATED = """
+import os, signal
+signal.pthread_sigmask(signal.SIG_BLOCK, {signal.SIGTERM})
+print(os.getpid(), flush=True)
+signal.sigwait({signal.SIGTERM})
+print("terminated")
+"""
 
 
 @pytest.fixture(scope="module")
@@ -55,9 +63,9 @@ def lock(cluster):
         with suppress(ProcessLookupError):
             os.killpg(group, signal.SIGKILL)
 
-    def start(*job, under=(), endpoints=cluster.endpoints):
+    def start(*job, under=(), endpoints=cluster.endpoints, flags=("--ttl=1h",)):
         under = ("setsid", "env", "--default-signal=HUP", *under)
-        running = Control(endpoints).started("lock", "job", "--ttl=1h", "--", *job, under=under)
+        running = Control(endpoints).started("lock", "job", *flags, "--", *job, under=under)
         stack.enter_context(running)
         stack.callback(kill, running.pid)
         return running
@@ -78,12 +86,12 @@ def expect_waiting(running):
     assert "another signal" in running.lines(1)[0]
 
 
-@pytest.mark.parametrize(("job", "code"), [(["true"], Exit.INTERRUPTED), ([], 0)])
-def test_an_interrupted_wait_fails_only_with_a_job(lock, client, job, code):
+@pytest.mark.parametrize("job", [["true"], []])
+def test_an_interrupted_wait_fails(lock, client, job):
     client.put("job/holder", "")
     waiter = lock(*job)
     wait_until(lambda: len(contenders(client)) == 2)
-    assert waiter.interrupt() == code
+    assert waiter.interrupt() == Exit.INTERRUPTED
     assert len(contenders(client)) == 1
 
 
@@ -192,33 +200,91 @@ def test_without_a_signal_only_the_job_is_awaited_and_nohup_holds(lock):
     assert step.is_running()
 
 
+def has_ended(process):
+    with suppress(psutil.NoSuchProcess):
+        return process.status() == psutil.STATUS_ZOMBIE
+    return True
+
+
 @pytest.mark.parametrize("is_native", [True, False])
-def test_a_lost_lock_is_reported_before_the_next_renewal(lock, client, cluster, is_native):
+def test_a_deleted_lock_stops_the_job_and_fails_the_command(lock, client, cluster, is_native):
     urls = cluster.endpoints if is_native else [f"http://127.0.0.1:{cluster.nodes[0].client_port}"]
-    holder = lock(sys.executable, "-c", COUNTER, endpoints=urls)
+    holder = lock(sys.executable, "-c", TERMINATED, endpoints=urls)
+    holder.lines(1)
+    (held,) = contenders(client)
+    client.delete(held.key)
+    terminated, error = holder.lines(2)
+    assert (terminated, held.key.decode() in error) == ("terminated", True)
+    assert holder.wait() == Exit.ERROR
+
+
+def test_a_job_that_ends_just_after_its_lock_fails(lock):
+    script = f'exec {sys.executable} -m zetcd.commands.zetcdctl.main del "$ETCD_LOCK_KEY"'
+    assert lock("sh", "-c", f"trap '' TERM; {script}").wait() == Exit.ERROR
+
+
+def test_a_fenced_job_may_outlast_its_lock(lock, client):
+    holder = lock(sys.executable, "-c", COUNTER, flags=["--keep-running"])
     job = announced(holder)
     (held,) = contenders(client)
+    assert client.time_to_live(held.lease).granted_ttl == 60
     client.lease_revoke(held.lease)
     assert held.key.decode() in holder.lines(1)[0]
     job.send_signal(signal.SIGUSR1)
     assert holder.wait() == 10
 
 
-@pytest.mark.parametrize("text", ["", "\nput job/limit 10", "\nput job/limit 10000\n\n"])
-def test_a_strict_transaction_refuses_incomplete_input(cluster, client, text):
-    done = Control(cluster.endpoints).run("txn", "--strict", stdin=text)
-    assert (done.returncode, done.stdout) == (Exit.INVALID_INPUT, "")
+def test_the_death_of_zetcdctl_ends_the_job_and_its_orphans(lock):
+    holder = lock(
+        "sh", "-c", '(sleep 100 & echo $!); exec "$@"', "sh", sys.executable, "-c", TERMINATED
+    )
+    orphan, _ = (announced(holder) for _ in range(2))
+    os.kill(holder.pid, signal.SIGKILL)
+    assert holder.lines(1) == ["terminated"]
+    wait_until(lambda: has_ended(orphan))
+
+
+def test_a_job_without_renewals_is_killed_before_its_lock_expires(lock, client):
+    holder = lock("sh", "-c", f"{STEP}; true", flags=["--ttl=6"])
+    step = announced(holder)
+    os.kill(holder.pid, signal.SIGSTOP)
+    wait_until(lambda: not contenders(client))
+    assert has_ended(step)
+    os.kill(holder.pid, signal.SIGCONT)
+    assert holder.wait() == Exit.ERROR
+
+
+@pytest.mark.parametrize("arguments", [("lock", "job"), ("elect", "job", "Ada")], ids=" ".join)
+def test_a_holder_fails_if_its_key_is_deleted(cluster, client, arguments):
+    with Control(cluster.endpoints).started(*arguments) as holder:
+        client.delete(holder.lines(1)[0])
+        assert holder.wait() == Exit.ERROR
+
+
+def test_keeping_a_lost_lease_alive_fails(cluster, client):
+    lease = client.lease_grant(3).id
+    with Control(cluster.endpoints).started("lease", "keep-alive", f"{lease:x}") as keeper:
+        keeper.lines(1)
+        client.lease_revoke(lease)
+        assert keeper.wait() == Exit.ERROR
+
+
+@pytest.mark.parametrize(
+    ("command", "text", "code"),
+    [
+        ("txn", "\nput job/limit 10", Exit.INVALID_INPUT),
+        ("txn --strict", "\nput job/limit 10000\n\n", Exit.INVALID_INPUT),
+        ("watch -i", "", Exit.INVALID_INPUT),
+        ("watch -i", "watch job/li", Exit.INVALID_INPUT),
+        ("user add ada --interactive=false", "", Exit.BAD_ARGUMENTS),
+        ("user add ada:", "", Exit.BAD_ARGUMENTS),
+        ("user passwd ada --interactive=false", "\n", Exit.BAD_ARGUMENTS),
+    ],
+)
+def test_incomplete_input_changes_nothing(cluster, client, command, text, code):
+    done = Control(cluster.endpoints).run(*command.split(), stdin=text)
+    assert (done.returncode, done.stdout) == (code, "")
     assert not client.get("job/limit").kvs
-
-
-def test_other_transactions_run_and_warn_if_they_seem_cut_off(cluster, client):
-    ctl = Control(cluster.endpoints)
-    assert ctl("txn", "--strict", stdin="\nput job/limit 1\n\n\n") == "SUCCESS\n\nOK\n"
-    assert ctl("txn", stdin="\nput job/limit 2\n") == "SUCCESS\n\nOK\n"
-    for text in ("", "\nput job/limit 10"):
-        done = ctl.run("txn", stdin=text)
-        assert (done.returncode, done.stderr.count("--strict")) == (0, 1)
-    assert client.get("job/limit").kvs[0].value == b"10"
 
 
 @pytest.mark.parametrize("command", ["put key", "txn"])
@@ -227,11 +293,6 @@ def test_huge_input_is_refused_without_being_read(cluster, command):
     with Control(cluster.endpoints).started(*command.split(), under=under) as running:
         assert "256 MiB" in running.lines(1)[0]
         assert running.wait() == Exit.ERROR
-
-
-def test_a_missing_password_is_reported(cluster):
-    done = Control(cluster.endpoints).run("user", "add", "ada", "--interactive=false")
-    assert (done.returncode, done.stderr[:8]) == (0, "Warning:")
 
 
 def test_output_to_a_full_disk_fails_with_a_message(cluster):

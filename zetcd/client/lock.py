@@ -119,6 +119,11 @@ class LeaseSession:
         """Whether the session has been closed or its lease may have expired."""
         return self._clock.is_lost
 
+    @property
+    def seconds_left(self) -> float:
+        """How long the lease is certain to last without another renewal."""
+        return self._clock.seconds_left
+
     def close(self) -> None:
         """Revoke the lease, deleting all keys attached to it."""
         if self._is_closed or self._clock.owner.is_parent:

@@ -107,7 +107,7 @@ def log_command(
     "--txn",
     "is_txn",
     is_flag=True,
-    help="Print a transaction that you can pipe to zetcdctl txn --strict to restore the keys.",
+    help="Print a transaction that you can pipe to zetcdctl txn to restore the keys.",
 )
 @SCRATCH
 @with_archive_options

@@ -50,13 +50,18 @@ def endpoints_of(cli: Cli, *, is_cluster: bool) -> tuple[str, ...]:
     """Return the endpoints of all members if ``is_cluster`` is true, or the configured endpoints otherwise.
 
     Raises:
-        CtlError: two members advertise the same address, so requests for both would reach the same member.
+        CtlError: two members advertise the same address, so requests for both would reach the same member, or a
+            member has no address for this protocol.
     """
     if not is_cluster:
         return cli.endpoint_names
     owners: dict[str, list[str]] = {}
+    left_out: list[str] = []
     for member in cli.client.member_list().members:
-        for url in member.client_urls if cli.is_web else member.native_urls:
+        urls = member.client_urls if cli.is_web else member.native_urls
+        if not urls and (member.client_urls or member.native_urls):
+            left_out.append(f"member {member.id:x}")
+        for url in urls:
             owners.setdefault(url, []).append(member.name)
     shared = [f"{url} ({', '.join(names)})" for url, names in owners.items() if len(names) > 1]
     if shared:
@@ -65,11 +70,10 @@ def endpoints_of(cli: Cli, *, is_cluster: bool) -> tuple[str, ...]:
             f"several members advertise the same endpoint: {'; '.join(shared)}; set {setting} to a unique "
             "address on each member, or list all members in --endpoints"
         )
-    if not owners:
+    if left_out or not owners:
         other = "tcp://" if cli.is_web else "http:// or https://"
-        raise CtlError(
-            f"no member advertises an endpoint for the protocol you are using; try {other} endpoints"
-        )
+        who = f"{left_out[0]} advertises no" if owners else "no member advertises an"
+        raise CtlError(f"{who} endpoint for the protocol you are using; try {other} endpoints")
     return tuple(owners)
 
 

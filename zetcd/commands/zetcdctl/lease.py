@@ -88,7 +88,7 @@ def list_leases(cli: Cli) -> None:
 def keep_alive(cli: Cli, arguments: tuple[str, ...], *, once: bool) -> None:
     """Keep a lease alive by renewing it periodically.
 
-    The command runs until you interrupt it, or until the lease expires or is revoked.
+    The command runs until you interrupt it. It fails if the lease expires or is revoked.
     """
     cli.check()
     lease_id = parse_lease(_only(arguments, "keep-alive"))
@@ -105,6 +105,7 @@ def keep_alive(cli: Cli, arguments: tuple[str, ...], *, once: bool) -> None:
     except LeaseNotFound:
         if cli.is_simple:
             emit(b"lease %016x expired or revoked.\n" % lease_id)
+        raise CtlError(f"lease {lease_id:016x} is no longer kept alive") from None
 
 
 for each in (grant, revoke, timetolive, list_leases, keep_alive):

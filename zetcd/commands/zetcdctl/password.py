@@ -10,7 +10,7 @@ import termios
 from collections.abc import Iterator
 from contextlib import contextmanager
 
-from zetcd.commands.zetcdctl.exits import bad_arguments, warn
+from zetcd.commands.zetcdctl.exits import bad_arguments
 from zetcd.commands.zetcdctl.standard_input import read_input
 
 
@@ -21,33 +21,25 @@ def prompt(question: str) -> str:
     with _disable_echo():
         line = _line()
     sys.stderr.write("\n")
-    return line.rstrip("\r\n")
+    return line
 
 
-def prompt_new_password(user: str) -> str:
-    """Prompt for a new password for ``user``, ask for confirmation, and return the password.
+def read_new_password(user: str, *, is_interactive: bool) -> str:
+    """Return a new password for ``user``, which is a whole line of stdin. A prompt asks for it twice.
 
     Raises:
         CtlError: the password is empty or does not match the confirmation.
     """
-    password = prompt(f"Password of {user}: ")
+    password = prompt(f"Password of {user}: ") if is_interactive else _line()
     if not password:
         raise bad_arguments("empty password")
-    if prompt(f"Type password of {user} again for confirmation: ") != password:
+    if is_interactive and prompt(f"Type password of {user} again for confirmation: ") != password:
         raise bad_arguments("given passwords are different")
     return password
 
 
-def read_word() -> str:
-    """Read a line from stdin and return its first word, or an empty string if the line is blank."""
-    word = next(iter(_line().split()), "")
-    if not word:
-        warn("standard input has no password, so the new password is empty.")
-    return word
-
-
 def _line() -> str:
-    return next(read_input(by_line=True), b"").decode("utf-8", "surrogateescape")
+    return next(read_input(by_line=True), b"").rstrip(b"\r\n").decode("utf-8", "surrogateescape")
 
 
 @contextmanager

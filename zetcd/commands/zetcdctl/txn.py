@@ -9,7 +9,7 @@ from typing import Final, TypeVar
 import click
 
 from zetcd.commands.zetcdctl.cli import Cli, command
-from zetcd.commands.zetcdctl.exits import bad_arguments, warn
+from zetcd.commands.zetcdctl.exits import bad_arguments
 from zetcd.commands.zetcdctl.standard_input import read_input
 from zetcd.commands.zetcdctl.txn_syntax import invalid, parse_compare, parse_operation
 from zetcd.messages.kv import TxnRequest, TxnResponse
@@ -28,7 +28,7 @@ def read_txn(lines: Iterable[str], prompt: Callable[[str], None]) -> TxnRequest:
     """Parse ``lines`` as a transaction.
 
     Raises:
-        CtlError: a line is invalid.
+        CtlError: a line is invalid, or the input ends early.
     """
     remaining = iter(lines)
     prompt(PROMPTS[0])
@@ -41,14 +41,17 @@ def read_txn(lines: Iterable[str], prompt: Callable[[str], None]) -> TxnRequest:
 
 
 def _section(lines: Iterator[str], parse: Callable[[str], T]) -> tuple[T, ...]:
-    """Parse lines up to the next blank line or the end of the input."""
-    parsed = []
+    """Parse lines up to the next blank line."""
+    parsed: list[T] = []
     for line in lines:
-        line = line.rstrip("\r\n")
-        if not line.strip():
+        if not line.endswith("\n"):
             break
-        parsed.append(parse(line))
-    return tuple(parsed)
+        if not line.strip():
+            return tuple(parsed)
+        parsed.append(parse(line.rstrip("\r\n")))
+    raise invalid(
+        "the input ended early, so nothing was executed. Each of the three sections must end with a blank line"
+    )
 
 
 def stdin_lines() -> Iterator[str]:
@@ -57,35 +60,18 @@ def stdin_lines() -> Iterator[str]:
         yield line.decode("utf-8", "surrogateescape")
 
 
-def _checked(lines: Iterable[str], *, is_strict: bool) -> Iterator[str]:
-    """Yield ``lines``, and report an early end. The reader of a complete transaction never reaches their end."""
-    line = ""
-    for line in lines:
-        if not line.endswith("\n"):
-            break
-        yield line
-    if is_strict:
-        raise invalid(
-            "the input ended early, so nothing was executed. Each of the three sections must end with a blank line"
-        )
-    if not line.endswith("\n"):
-        problem = "ends within a line, so it may have been cut off" if line else "is empty"
-        warn(f"the input {problem}. Use --strict to refuse an incomplete transaction.")
-        yield line
-
-
 @command("txn", short_help="Processes multiple requests in a single transaction")
 @click.argument("arguments", nargs=-1, metavar="")
 @click.option(
     "-i", "--interactive", is_flag=True, help="prompt for each section of the transaction"
 )
-@click.option("--strict", is_flag=True, help="fail unless all three sections end with a blank line")
+@click.option("--strict", is_flag=True, hidden=True, expose_value=False)
 @click.pass_obj
-def txn(cli: Cli, arguments: tuple[str, ...], *, interactive: bool, strict: bool) -> None:
+def txn(cli: Cli, arguments: tuple[str, ...], *, interactive: bool) -> None:
     r"""Read a transaction from stdin and execute it atomically.
 
-    The input consists of three sections separated by blank lines: the comparisons, the requests to run on success, and
-    the requests to run on failure. Use --strict in pipelines, so that input that was cut off is never executed.
+    The input consists of three sections: the comparisons, the requests to run on success, and the requests to run on
+    failure. Each must end with a blank line, so that input that was cut off is never executed.
 
     For example, the first section could contain 'mod("key") > "0"', the second 'put key "new value"', and the third
     'get key'.
@@ -99,5 +85,6 @@ def txn(cli: Cli, arguments: tuple[str, ...], *, interactive: bool, strict: bool
             sys.stdout.write(text + "\n")
             sys.stdout.flush()
 
-    lines = _checked(stdin_lines(), is_strict=strict)
-    cli.show(cli.client.call(read_txn(lines, prompt), TxnResponse))
+    _ = cli.credentials  # A password precedes the transaction in the input.
+    request = read_txn(stdin_lines(), prompt)
+    cli.show(cli.client.call(request, TxnResponse))

@@ -7,7 +7,7 @@ import click
 from zetcd.commands.zetcdctl.cli import Cli, command, emit
 from zetcd.commands.zetcdctl.exits import bad_arguments
 from zetcd.commands.zetcdctl.groups import CtlGroup
-from zetcd.commands.zetcdctl.password import prompt_new_password, read_word
+from zetcd.commands.zetcdctl.password import read_new_password
 from zetcd.commands.zetcdctl.printer import AuthChanged, UserRoles
 from zetcd.commands.zetcdctl.role import show_role
 from zetcd.errors import AuthFailed, ZetcdError
@@ -73,7 +73,9 @@ def add(
         if separator and not name:
             raise bad_arguments("empty user name is not allowed")
         if not separator:
-            password = prompt_new_password(name) if interactive else read_word()
+            password = read_new_password(name, is_interactive=interactive)
+        elif not password:
+            raise bad_arguments("empty password: write one after the colon, or use --no-password")
     request = UserAddRequest(name, password, no_password)
     response = cli.client.call(request, UserAddResponse)
     cli.show(AuthChanged(f"User {name} created".encode(), response.header))
@@ -134,7 +136,7 @@ def passwd(cli: Cli, arguments: tuple[str, ...], *, interactive: bool) -> None:
     cli.sends_password = True
     cli.check()
     name = _name("passwd", arguments)
-    password = prompt_new_password(name) if interactive else read_word()
+    password = read_new_password(name, is_interactive=interactive)
     request = UserChangePasswordRequest(name, password)
     response = cli.client.call(request, UserChangePasswordResponse)
     cli.show(AuthChanged(b"Password updated", response.header))

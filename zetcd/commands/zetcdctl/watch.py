@@ -167,7 +167,10 @@ def _lines(cli: Cli, watchings: list[ActiveWatch]) -> Iterator[str]:
         if readable:
             read = os.read(descriptor, 65536)
             if not read:
-                yield from (each.decode("utf-8", "surrogateescape") for each in [pending] if each)
+                if pending or not watchings:
+                    raise invalid(
+                        "the input ended early. It needs a watch command, and a newline after each command"
+                    )
                 _drain(cli, watchings)
                 return
             *lines, pending = (pending + read).split(b"\n")

@@ -115,3 +115,13 @@ def test_the_last_error_ends_the_command(capfd: pytest.CaptureFixture[str]) -> N
     lines = capfd.readouterr().err.splitlines()
     assert lines[-1] == "Error: etcdserver: no leader"
     assert lines[0].startswith("Failed to get the hash of endpoint")
+
+
+def test_a_member_without_an_endpoint_of_this_protocol_is_not_skipped(capsys):
+    members = (
+        Member(1, "a", (), native_urls=("tcp://127.0.0.1:1",)),
+        Member(0xB, "b", (), client_urls=("http://127.0.0.1:2",)),
+    )
+    with ScriptedServer(answer_of(members=members)) as server:
+        assert run(["--endpoints", server.endpoint, "defrag", "--cluster"]) == Exit.ERROR
+    assert "member b " in capsys.readouterr().err

@@ -93,7 +93,7 @@ def test_a_transaction_is_read_from_stdin() -> None:
         if isinstance(received.body, TxnRequest):
             server.send(received, FrameType.RES, TxnResponse(server.header(), succeeded=True))
 
-    stdin = b'value("k") = "v"\n\nput k "\\xff"\n\nget k\n'
+    stdin = b'value("k") = "v"\n\nput k "\\xff"\n\nget k\n\n'
     with ScriptedServer(answer) as server:
         assert ctl(server, "txn", stdin=stdin).stdout == b"SUCCESS\n"
         body = server.expect(FrameType.REQ).body

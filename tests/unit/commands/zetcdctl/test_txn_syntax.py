@@ -134,7 +134,7 @@ def test_a_malformed_operation_is_refused(line: str) -> None:
 
 def test_three_sections_are_read_up_to_their_empty_lines() -> None:
     prompts: list[str] = []
-    lines = ['mod("k") > "0"\n', "\n", "put k v\n", "get k\n", "\r\n", "del k\n"]
+    lines = ['mod("k") > "0"\n', "\n", "put k v\n", "get k\n", "\r\n", "del k\n", "\n"]
     request = read_txn(lines, prompts.append)
     assert tuple(prompts) == PROMPTS
     assert len(request.compare) == 1
@@ -142,6 +142,10 @@ def test_three_sections_are_read_up_to_their_empty_lines() -> None:
     assert request.failure == (DeleteRangeRequest(b"k"),)
 
 
-def test_sections_may_be_empty_or_missing() -> None:
-    assert read_txn(["\n", "put k v\n"], lambda _: None).success == (PutRequest(b"k", b"v"),)
-    assert read_txn([], lambda _: None).compare == ()
+def test_every_truncation_is_refused() -> None:
+    text = "\nput k 10000\n\n\n"
+    assert read_txn(text.splitlines(keepends=True), print).success == (PutRequest(b"k", b"10000"),)
+    for end in range(len(text)):
+        with pytest.raises(CtlError) as caught:
+            read_txn(text[:end].splitlines(keepends=True), print)
+        assert caught.value.code == Exit.INVALID_INPUT

@@ -125,10 +125,10 @@ def test_a_password_is_asked_for_twice_and_never_shown(
 
 
 @pytest.mark.parametrize("flag", ["--interactive=false", "--interactive=0", "--no-interactive"])
-def test_a_password_may_be_one_word_of_stdin(flag: str, typed: io.BytesIO) -> None:
-    typed.write(b"pw more\n")
+def test_a_password_is_a_whole_line_of_stdin(flag: str, typed: io.BytesIO) -> None:
+    typed.write(b" pw more \r\nrest\n")
     typed.seek(0)
-    assert requested(["user", "passwd", "al", flag]) == UserChangePasswordRequest("al", "pw")
+    assert requested(["user", "passwd", "al", flag]) == UserChangePasswordRequest("al", " pw more ")
 
 
 @pytest.mark.parametrize(

@@ -1,0 +1,57 @@
+"""Finds the steps of a job, which are its processes, in ``/proc``."""
+
+from __future__ import annotations
+
+import os
+from collections import defaultdict
+from collections.abc import Callable, Collection, Iterator
+from contextlib import suppress
+from pathlib import Path
+from typing import NamedTuple
+
+from zetcd.common.process_list import stat_fields
+
+
+class Process(NamedTuple):
+    """What ``/proc`` says about a process."""
+
+    pid: int
+    parent: int
+    is_in_session: bool
+    is_zombie: bool
+
+    def is_step_of(self, owner: int, known: Collection[int]) -> bool:
+        """Return whether this is a child of ``owner``. One in another session is a daemon, unless it is ``known``."""
+        return self.parent == owner and (self.is_in_session or self.pid in known)
+
+    def has_variable(self, variable: bytes) -> bool:
+        """Return whether the process was started with ``NAME=value``."""
+        with suppress(OSError):
+            return b"\0%s\0" % variable in b"\0" + Path(f"/proc/{self.pid}/environ").read_bytes()
+        return False
+
+
+def with_descendants(is_root: Callable[[Process], bool]) -> dict[int, Process]:
+    """Return the processes that ``is_root`` selects, and their descendants, by id."""
+    found: list[Process] = []
+    children: dict[int, list[Process]] = defaultdict(list)
+    for each in _processes():
+        (found if is_root(each) else children[each.parent]).append(each)
+    for each in found:
+        found.extend(children.pop(each.pid, []))
+    return {each.pid: each for each in found}
+
+
+def send_signal(pids: Collection[int], number: int) -> None:
+    """Signal those of the processes that still exist."""
+    for pid in sorted(pids):
+        with suppress(OSError):
+            os.kill(pid, number)
+
+
+def _processes() -> Iterator[Process]:
+    own_session = os.getsid(0)
+    for path in Path("/proc").glob("[0-9]*"):
+        with suppress(OSError, ValueError):
+            state, parent, _, session = stat_fields(path.name)[:4]
+            yield Process(int(path.name), int(parent), int(session) == own_session, state == b"Z")
