@@ -22,6 +22,7 @@ from zetcd.client.requests import (
     prefix_range,
     put,
     put_ttl,
+    refuse_range_end,
     watch_request,
 )
 from zetcd.client.snapshot import download_steps
@@ -143,6 +144,7 @@ class Calls(WatchCalls, UserCalls):
         self, prefix: bytes | str, *, timeout: float | None = None, **options: Unpack[RangeOptions]
     ) -> RangeResponse:
         """Read every key that begins with ``prefix``. An empty prefix matches all keys."""
+        refuse_range_end(options)
         key, options["range_end"] = prefix_range(prefix)
         return self.call(get(key, **options), RangeResponse, timeout)
 
@@ -156,6 +158,7 @@ class Calls(WatchCalls, UserCalls):
         **options: Unpack[RangeOptions],
     ) -> RangeResponse:
         """Read the keys in [``key``, ``range_end``)."""
+        refuse_range_end(options)
         options["range_end"] = range_end
         return self.call(get(key, **options), RangeResponse, timeout)
 
@@ -169,6 +172,7 @@ class Calls(WatchCalls, UserCalls):
         self, prefix: bytes | str, *, timeout: float | None = None, **options: Unpack[DeleteOptions]
     ) -> DeleteRangeResponse:
         """Delete every key that begins with ``prefix``. An empty prefix matches all keys."""
+        refuse_range_end(options)
         key, options["range_end"] = prefix_range(prefix)
         return self.call(delete(key, **options), DeleteRangeResponse, timeout)
 
@@ -389,6 +393,7 @@ class Calls(WatchCalls, UserCalls):
         self, prefix: bytes | str, *, timeout: float | None = None, **options: Unpack[WatchOptions]
     ) -> Watch:
         """Watch every key that begins with ``prefix``. An empty prefix matches all keys."""
+        refuse_range_end(options)
         key, options["range_end"] = prefix_range(prefix)
         return self.open_watch(watch_request(key, **options), timeout)
 

@@ -151,6 +151,8 @@ def merge_options(
     ``login`` contains the user, password and token.
     """
     options = replace(options or ClientOptions(), **{k: v for k, v in login.items() if v})  # type: ignore[arg-type]
+    if login.get("password") and not options.user:
+        raise InvalidArgument(field="user", value="", limit="given together with password")
     endpoints = _texts(endpoints)
     if endpoints:
         options = replace(options, endpoints=parse_endpoints(endpoints))

@@ -93,6 +93,13 @@ def prefix_range(prefix: bytes | str) -> tuple[bytes, bytes]:
     return as_bytes("prefix", prefix) or b"\0", prefix_end(prefix)
 
 
+def refuse_range_end(options: RangeOptions | DeleteOptions | WatchOptions) -> None:
+    """Raise `InvalidArgument` if ``options`` has a range end, for a call that would replace it with its own."""
+    if range_end := options.get("range_end"):
+        limit = "omitted, because this call selects its own range; pass it to get, delete or watch"
+        raise InvalidArgument(field="range_end", value=range_end, limit=limit)
+
+
 def encode_request(request: Message) -> bytes:
     """Encode a request as bytes.
 

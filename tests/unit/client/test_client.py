@@ -73,6 +73,21 @@ def test_a_number_beyond_64_bits_is_refused_by_name_and_nothing_is_sent(number: 
         assert client.get(b"k").count == 0
 
 
+def test_a_range_end_that_a_prefix_would_replace_is_refused() -> None:
+    with ScriptedServer() as server, Client(server.endpoint) as client:
+        for call in (client.get_prefix, client.delete_prefix, client.watch_prefix):
+            with pytest.raises(InvalidArgument) as caught:
+                call(b"a/", range_end=b"a/5")
+            assert caught.value.field == "range_end"
+
+
+def test_a_password_without_a_user_is_refused() -> None:
+    with pytest.raises(InvalidArgument) as caught:
+        Client("db1", password="secret")
+    assert caught.value.field == "user"
+    assert "secret" not in str(caught.value)
+
+
 def test_a_text_of_bytes_that_are_no_text_is_refused_and_nothing_is_sent() -> None:
     with ScriptedServer() as server, Client(server.endpoint) as client:
         with pytest.raises(InvalidArgument, match="text is 'tcp://"):
