@@ -1,12 +1,15 @@
-"""Tests for resolving a cutover attempt when the source is slow to respond."""
+"""Tests for resolving a cutover attempt when the source is slow to respond, or a proxy answers for it."""
 
 from __future__ import annotations
 
 import socket
+from concurrent.futures import ThreadPoolExecutor
 
 import pytest
 
 from tests.unit.standby.statuses import status
+from zetcd.api.http2.frames import END_HEADERS, END_STREAM, HEADERS, pack_frame, pack_settings
+from zetcd.api.http2.hpack import pack_status
 from zetcd.config import Config
 from zetcd.messages.standby import Phase
 from zetcd.runtime.standby_socket import MemberSocket
@@ -25,3 +28,24 @@ def test_a_source_that_does_not_answer_in_time_gets_more_of_it():
         for seconds in (0.01, 0.02, 0.04):
             with pytest.raises(SourceError, match=f"no response within {seconds} s"):
                 settle_once(fence, MemberSocket(Config()), abandoned)
+
+
+@pytest.mark.parametrize("http", [404, 500, 503])
+def test_a_proxys_error_does_not_make_the_source_an_etcd(http):
+    def refuse():
+        connection, _ = proxy.accept()
+        with connection:
+            connection.recv(1)
+            answer = pack_frame(HEADERS, END_HEADERS | END_STREAM, 1, pack_status(http))
+            connection.sendall(pack_settings({}) + answer)
+            while connection.recv(4096):
+                pass
+
+    with (
+        socket.create_server(("127.0.0.1", 0)) as proxy,
+        ThreadPoolExecutor() as pool,
+        SourceClient(SourceOptions((f"http://127.0.0.1:{proxy.getsockname()[1]}",))) as source,
+    ):
+        pool.submit(refuse)
+        with pytest.raises(SourceError, match=f"HTTP status {http}"):
+            SourceFence(source, status()).is_zetcd()

@@ -68,6 +68,20 @@ _CODES_OF_RESETS: Final = {
     ErrorCode.ENHANCE_YOUR_CALM: Code.RESOURCE_EXHAUSTED,
     ErrorCode.INADEQUATE_SECURITY: Code.PERMISSION_DENIED,
 }
+#: Maps the HTTP status of a response without a gRPC status, such as a proxy's, to a gRPC status code ("HTTP to gRPC
+#: Status Code Mapping"). Any other is UNKNOWN.
+_CODES_OF_HTTP: Final = {
+    "400": Code.INTERNAL,
+    "401": Code.UNAUTHENTICATED,
+    "403": Code.PERMISSION_DENIED,
+    "404": Code.UNIMPLEMENTED,
+    "429": Code.UNAVAILABLE,
+    "502": Code.UNAVAILABLE,
+    "503": Code.UNAVAILABLE,
+    "504": Code.UNAVAILABLE,
+}
+#: The beginning of the status message for such a response.
+NOT_GRPC: Final = "not a gRPC response"
 
 
 class MessageReceived(NamedTuple):
@@ -397,7 +411,7 @@ def _status_of(fields: Mapping[bytes, bytes]) -> GrpcStatus:
     if not code.isdigit():
         http = fields.get(b":status", b"").decode("latin-1")
         return GrpcStatus(
-            Code.UNIMPLEMENTED, f"not a gRPC response: HTTP status {http or 'missing'}"
+            _CODES_OF_HTTP.get(http, Code.UNKNOWN), f"{NOT_GRPC}: HTTP status {http or 'missing'}"
         )
     number = int(code)
     message = unquote(fields.get(b"grpc-message", b"").decode("latin-1"))

@@ -169,7 +169,24 @@ def test_an_answer_that_is_not_grpcs() -> None:
     )
     (ended,) = settled().receive(pack_frame(HEADERS, END_HEADERS | END_STREAM, 1, pack_status(200)))
     assert isinstance(ended, CallEnded)
-    assert ended.status.code is Code.UNIMPLEMENTED
+    assert ended.status.code is Code.UNKNOWN
+
+
+@pytest.mark.parametrize(
+    ("http", "code"),
+    [
+        (400, Code.INTERNAL),
+        (401, Code.UNAUTHENTICATED),
+        (403, Code.PERMISSION_DENIED),
+        *((each, Code.UNAVAILABLE) for each in (429, 502, 503, 504)),
+        (500, Code.UNKNOWN),
+    ],
+)
+def test_a_proxys_status_is_mapped_as_in_grpc(http: int, code: Code) -> None:
+    (ended,) = settled().receive(pack_frame(HEADERS, END_HEADERS, 1, pack_status(http)))
+    assert isinstance(ended, CallEnded)
+    # A proxy may have passed the call on before it gave up.
+    assert (ended.status.code, ended.is_untouched) == (code, False)
 
 
 @pytest.mark.parametrize(
