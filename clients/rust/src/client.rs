@@ -7,9 +7,9 @@ use crate::messages::{DeleteRangeRequest, PutRequest, PutTTLRequest, RangeReques
 use crate::messages::{Message, StatusRequest, TxnRequest};
 use crate::options::Options;
 use crate::request::Request;
+use crate::search::Search;
 use crate::session::{Credit, Exchange, Guarantee, Session, Stream};
 use crate::watch::OpenWatch;
-use crate::zmtp::Broken;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering};
 use std::time::Duration;
@@ -66,8 +66,9 @@ impl Client {
     /// Creates a client with the given options.
     ///
     /// # Errors
-    /// Fails if there is no tokio runtime.
+    /// Fails if the options are incomplete or there is no tokio runtime.
     pub fn with(options: Options) -> Result<Self> {
+        options.check()?;
         let runtime = Handle::try_current();
         let runtime = runtime.map_err(|_| Error::invalid("a client needs a tokio runtime"))?;
         let (commands, receiver) = mpsc::unbounded_channel();
@@ -80,7 +81,7 @@ impl Client {
             timeout: options.timeout,
             runtime: runtime.clone(),
         };
-        runtime.spawn(serve(session, Link::new(options), receiver));
+        runtime.spawn(serve(session, options, receiver));
         Ok(client)
     }
 
@@ -230,25 +231,33 @@ pub(crate) fn whole_seconds(time: Duration) -> i64 {
 /// Drives a client's session until all handles to the client have been dropped.
 async fn serve(
     mut session: Session,
-    mut link: Link,
+    options: Options,
     mut commands: mpsc::UnboundedReceiver<Command>,
 ) {
+    let mut link = Link::new(options.clone());
+    let (mut search, mut search_link) = (Search::new(options.clone()), Link::new(options));
     let mut is_closed = false;
     while !is_closed {
+        if let Some(origin) = session.redirected.take() {
+            search.begin(origin, Instant::now());
+        }
+        if let Some((origin, endpoint)) = search.found.take() {
+            session.move_to(endpoint, origin, Instant::now());
+        }
         link.follow(&mut session, Instant::now());
-        if link.is_stale(&session) {
+        search_link.follow(&mut search, Instant::now());
+        if link.is_stale(&session) || search_link.is_stale(&search) {
             continue;
         }
-        let wake_at = session.wake_at().unwrap_or_else(|| Instant::now() + FAR);
+        let wake_at = session.wake_at().into_iter().chain(search.wake_at).min();
+        let wake_at = wake_at.unwrap_or_else(|| Instant::now() + FAR);
         let mut first = None;
         tokio::select! {
             // Process responses before timers, so that a call does not time out when its response has already
             // arrived.
             biased;
-            ready = link.ready() => match ready {
-                Ok(()) => link.serve(&mut session, Instant::now()),
-                Err(error) => link.fail(&mut session, &Broken::new(error.to_string()), Instant::now()),
-            },
+            ready = search_link.ready() => search_link.on_ready(ready, &mut search, Instant::now()),
+            ready = link.ready() => link.on_ready(ready, &mut session, Instant::now()),
             command = commands.recv(), if !link.is_congested() => {
                 is_closed = command.is_none();
                 first = command;
@@ -256,7 +265,9 @@ async fn serve(
             () = sleep_until(wake_at) => {}
         }
         link.share_thread().await;
+        search_link.share_thread().await;
         let now = Instant::now();
+        search.handle_timer(now);
         if session.has_overslept(now) {
             // First process any frames that arrived during the pause.
             yield_now().await;
@@ -280,6 +291,7 @@ async fn serve(
             session.handle_timer(now);
         }
     }
+    drop(search_link);
     commands.close();
     while let Ok(command) = commands.try_recv() {
         obey(&mut session, command, Instant::now());

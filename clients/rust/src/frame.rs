@@ -21,6 +21,7 @@ pub mod kind {
     pub const PING: u8 = 10;
     pub const PONG: u8 = 11;
     pub const GOAWAY: u8 = 12;
+    pub const REDIRECT: u8 = 13;
 }
 
 /// A frame whose body has not been decoded yet.

@@ -4,7 +4,7 @@
 #[cfg(feature = "curve")]
 use crate::keyring::Keyring;
 use crate::options::Options;
-use crate::session::{Connection, Session};
+use crate::session::Connection;
 use crate::zmtp::{Broken, Mechanism, Zmtp};
 use std::future::{Future, pending};
 use std::io;
@@ -19,6 +19,18 @@ const READ_BYTES: usize = 1 << 16;
 /// at the second.
 const CONGESTED_BYTES: usize = 8 << 20;
 const CLOGGED_BYTES: usize = 16 << 20;
+
+/// The state machine that a link serves: the session, or the search for a member with a leader.
+pub(crate) trait Dialogue {
+    /// Returns the connection that should be open.
+    fn connection(&self) -> Option<Connection>;
+    /// Returns the frames to send on that connection, in order.
+    fn outbox(&mut self) -> &mut Vec<Vec<u8>>;
+    /// Handles a frame from that connection.
+    fn receive(&mut self, frame: &[u8], now: Instant);
+    /// Handles the loss of the socket for connection `number`.
+    fn lost(&mut self, number: u64, reason: &Broken, now: Instant);
+}
 
 enum Socket {
     None,
@@ -63,15 +75,15 @@ impl Link {
     }
 
     /// Opens the connection that the session has requested and sends the queued frames.
-    pub fn follow(&mut self, session: &mut Session, now: Instant) {
-        if self.connection != session.connection {
+    pub fn follow(&mut self, session: &mut impl Dialogue, now: Instant) {
+        if self.connection != session.connection() {
             #[cfg(feature = "curve")]
             if let (Some(keyring), Some(old)) = (&mut self.keyring, self.connection) {
                 if self.zmtp.is_open() {
                     keyring.accepted(old.endpoint);
                 }
             }
-            self.connection = session.connection;
+            self.connection = session.connection();
             self.written = 0;
             self.socket = Socket::None;
             if let Some(connection) = self.connection {
@@ -89,9 +101,9 @@ impl Link {
         }
     }
 
-    fn send(&mut self, session: &mut Session) {
+    fn send(&mut self, session: &mut impl Dialogue) {
         if self.zmtp.is_open() {
-            for frame in session.outbox.drain(..) {
+            for frame in session.outbox().drain(..) {
                 self.zmtp.send(&frame);
             }
         }
@@ -112,8 +124,8 @@ impl Link {
     }
 
     /// Returns whether the session has requested a different connection from the current one.
-    pub fn is_stale(&self, session: &Session) -> bool {
-        self.connection != session.connection
+    pub fn is_stale(&self, session: &impl Dialogue) -> bool {
+        self.connection != session.connection()
     }
 
     /// Returns whether any output is still waiting to be written to the socket.
@@ -148,8 +160,16 @@ impl Link {
         Ok(())
     }
 
+    /// Acts on the result of `ready`.
+    pub fn on_ready(&mut self, ready: io::Result<()>, session: &mut impl Dialogue, now: Instant) {
+        match ready {
+            Ok(()) => self.serve(session, now),
+            Err(error) => self.fail(session, &Broken::new(error.to_string()), now),
+        }
+    }
+
     /// Reads the available data and passes any complete frames to the session.
-    pub fn serve(&mut self, session: &mut Session, now: Instant) {
+    pub fn serve(&mut self, session: &mut impl Dialogue, now: Instant) {
         if let Err(reason) = self.read(session, now) {
             self.fail(session, &reason, now);
         }
@@ -164,7 +184,7 @@ impl Link {
         }
     }
 
-    fn read(&mut self, session: &mut Session, now: Instant) -> Result<(), Broken> {
+    fn read(&mut self, session: &mut impl Dialogue, now: Instant) -> Result<(), Broken> {
         let Socket::Open(stream) = &self.socket else {
             return Ok(());
         };
@@ -181,7 +201,7 @@ impl Link {
             Err(error) => return Err(self.closed(error.to_string())),
         }
         // Stop if the session ends, because the remaining frames must not be delivered to the next session.
-        while session.connection == self.connection {
+        while session.connection() == self.connection {
             match self.zmtp.next()? {
                 Some(frame) => session.receive(&frame, now),
                 None => break,
@@ -228,7 +248,7 @@ impl Link {
     }
 
     /// Closes the socket and notifies the session that the connection was lost.
-    pub fn fail(&mut self, session: &mut Session, reason: &Broken, now: Instant) {
+    fn fail(&mut self, session: &mut impl Dialogue, reason: &Broken, now: Instant) {
         self.socket = Socket::None;
         if let Some(connection) = self.connection {
             session.lost(connection.number, reason, now);

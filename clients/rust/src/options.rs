@@ -131,7 +131,7 @@ impl Options {
     /// required if the members accept only known clients.
     #[cfg(feature = "curve")]
     pub fn keys(mut self, members: Vec<Key>, own: Option<Key>) -> Self {
-        self.keys = (!members.is_empty()).then_some(Keys { members, own, files: None });
+        self.keys = Some(Keys { members, own, files: None });
         self
     }
 
@@ -149,6 +149,25 @@ impl Options {
     ) -> Result<Self> {
         self.keys = Some(Keys::read(server_keys_file.as_ref(), key_file)?);
         Ok(self)
+    }
+}
+
+impl Options {
+    /// Returns the name and version that the members see.
+    pub(crate) fn agent(&self) -> String {
+        format!("{}/{}", self.name, env!("CARGO_PKG_VERSION"))
+    }
+
+    /// Refuses credentials and keys that would have no effect.
+    pub(crate) fn check(&self) -> Result<()> {
+        if self.user.is_empty() && !self.password.is_empty() {
+            return Err(Error::invalid("user: a password needs a name"));
+        }
+        #[cfg(feature = "curve")]
+        if self.keys.as_ref().is_some_and(|keys| keys.members.is_empty()) {
+            return Err(Error::invalid("keys: at least one member's public key is needed"));
+        }
+        Ok(())
     }
 }
 
@@ -204,6 +223,15 @@ mod tests {
         {
             assert!(Options::new([text]).is_err(), "{text:?}");
         }
+    }
+
+    #[tokio::test]
+    async fn credentials_that_would_have_no_effect_are_refused() {
+        let refusal = |options| crate::Client::with(options).unwrap_err().to_string();
+        let options = Options::new(["a"]).unwrap();
+        #[cfg(feature = "curve")]
+        assert!(refusal(options.clone().keys(Vec::new(), None)).contains("keys"));
+        assert!(refusal(options.user("", "secret")).contains("user"));
     }
 
     #[test]

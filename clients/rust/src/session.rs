@@ -33,6 +33,7 @@ pub(crate) use stream::{Credit, Delivery, Stream};
 use crate::codec::BadBody;
 use crate::error::{Error, ErrorKind, Retry};
 use crate::frame::{Frame, kind, pack};
+use crate::link::Dialogue;
 use crate::messages::{ClientHello, ErrorBody, GoAway, Reason, Welcome};
 use crate::options::{Options, jitter};
 use crate::request::encode;
@@ -44,6 +45,8 @@ use std::sync::Arc;
 use std::time::Duration;
 use tokio::time::Instant;
 
+/// The feature with which a client asks to be told that its member has no leader.
+const REDIRECT: &str = "redirect";
 /// Delay after every member has been tried without success. It doubles with each round.
 const RECONNECT_PAUSE: Duration = Duration::from_millis(50);
 const RECONNECT_PAUSE_MAX: Duration = Duration::from_secs(1);
@@ -82,6 +85,8 @@ pub(crate) struct Session {
     pub connection: Option<Connection>,
     /// Frames to send on the connection, in order.
     pub outbox: Vec<Vec<u8>>,
+    /// The connection whose member has reported that it has no leader, until the driver starts a search.
+    pub redirected: Option<Connection>,
     welcome: Welcome,
     login: Login,
     fence: Fence,
@@ -137,6 +142,7 @@ impl Session {
             state: State::Idle,
             connection: None,
             outbox: Vec::new(),
+            redirected: None,
             welcome: Welcome::default(),
             fence: Fence::default(),
             was_welcomed: false,
@@ -195,6 +201,7 @@ impl Session {
             kind::WATCH => self.watched(&frame, now)?,
             kind::PING => self.outbox.push(pack(kind::PONG, frame.id, &[])),
             kind::GOAWAY => self.sent_away(frame.expect()?, now),
+            kind::REDIRECT if frame.id == 0 => self.redirected = self.connection,
             // Ignore frame types from newer protocol versions.
             _ => {}
         }
@@ -304,10 +311,10 @@ impl Session {
         self.endpoint = next.unwrap_or(self.endpoint % count);
         self.connection = Some(Connection { number: self.connections, endpoint: self.endpoint });
         self.state = State::Connecting;
-        let client = format!("{}/{}", self.options.name, env!("CARGO_PKG_VERSION"));
+        let client = self.options.agent();
         let token = self.login.token().to_owned();
         let mut hello = ClientHello { client, token, ..Default::default() };
-        hello.features.push(fence::FEATURE.to_owned());
+        hello.features = vec![fence::FEATURE.to_owned(), REDIRECT.to_owned()];
         self.outbox = vec![pack(kind::HELLO, 0, &encode(hello))];
         self.last_received = now;
         self.timer_at = Some(now + self.options.connect_timeout);
@@ -411,6 +418,19 @@ impl Session {
         }
     }
 
+    /// Leaves `origin` for an endpoint that has a leader, unless a write is in flight.
+    pub fn move_to(&mut self, endpoint: usize, origin: Connection, now: Instant) {
+        if self.connection == Some(origin) && self.inflight.values().all(|call| call.is_repeatable)
+        {
+            let error = Error::disconnected(format!("{}: it has no leader", self.member()));
+            self.endpoint = endpoint;
+            self.away_until[endpoint] = now;
+            self.failures = 0;
+            self.end_connection(error, now, Duration::ZERO, false);
+            self.tend_fence(now);
+        }
+    }
+
     fn member(&self) -> &str {
         let connection = self.connection.as_ref();
         connection.map_or("no member", |connection| &self.options.endpoints[connection.endpoint])
@@ -445,6 +465,24 @@ impl Session {
             ErrorKind::Disconnected => error,
             _ => Error::disconnected(error.to_string()),
         })
+    }
+}
+
+impl Dialogue for Session {
+    fn connection(&self) -> Option<Connection> {
+        self.connection
+    }
+
+    fn outbox(&mut self) -> &mut Vec<Vec<u8>> {
+        &mut self.outbox
+    }
+
+    fn receive(&mut self, frame: &[u8], now: Instant) {
+        Self::receive(self, frame, now);
+    }
+
+    fn lost(&mut self, number: u64, reason: &Broken, now: Instant) {
+        Self::lost(self, number, reason, now);
     }
 }
 
