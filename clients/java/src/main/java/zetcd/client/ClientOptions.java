@@ -52,6 +52,9 @@ public record ClientOptions(
         check("connectTimeout", connectTimeout);
         Objects.requireNonNull(user, "user");
         Objects.requireNonNull(password, "password");
+        if (user.isEmpty() && !password.isEmpty()) {
+            throw new IllegalArgumentException("password: it needs a user");
+        }
         Objects.requireNonNull(clientName, "clientName");
         Objects.requireNonNull(executor, "executor");
         if (callsMax < 1 || answerBytesMax < 1) {

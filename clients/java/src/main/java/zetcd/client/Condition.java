@@ -76,6 +76,10 @@ public final class Condition {
 
     /** Returns a condition that compares the selected field with a number or value using the given operator. */
     public Compare compare(CompareResult relation, Operand operand) {
+        if (operand instanceof Operand.Value != (target == CompareTarget.VALUE)) {
+            String expected = target == CompareTarget.VALUE ? "a string or bytes" : "a number";
+            throw new IllegalArgumentException("operand: " + target + " is compared with " + expected);
+        }
         return new Compare(relation, target, key).withOperand(operand);
     }
 }

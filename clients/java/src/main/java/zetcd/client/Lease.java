@@ -58,7 +58,8 @@ public final class Lease implements AutoCloseable {
         if (ttl.compareTo(Duration.ofSeconds(1)) < 0) {
             throw new IllegalArgumentException("ttl: " + ttl + " is less than 1 s");
         }
-        return ttl.toSeconds();
+        // Round up, so that nothing expires earlier than requested.
+        return ttl.minusNanos(1).toSeconds() + 1;
     }
 
     /** Returns the lease id, which is used to attach keys to the lease. */

@@ -39,6 +39,7 @@ final class Loop implements AutoCloseable {
     private final ClientOptions options;
     private final Session session;
     private final Transport transport;
+    private final Search search;
     private final Queue<Task> tasks = new ConcurrentLinkedQueue<>();
     private final AtomicInteger callsCount = new AtomicInteger();
     private final long start = System.nanoTime();
@@ -59,6 +60,7 @@ final class Loop implements AutoCloseable {
         };
         this.session = new Session(options, RandomGenerator.getDefault());
         this.transport = new Transport(options, this);
+        this.search = new Search(options, this);
         thread.start();
     }
 
@@ -191,6 +193,7 @@ final class Loop implements AutoCloseable {
             runTasks();
             flush();
             transport.close();
+            search.close();
         }
     }
 
@@ -211,6 +214,11 @@ final class Loop implements AutoCloseable {
         long now = now();
         // Receive first, so that frames that arrived before the connection was closed are still processed.
         receive(now);
+        if (session.redirected != null) {
+            Session.Connection origin = session.redirected;
+            session.redirected = null;
+            search.begin(origin);
+        }
         session.turn(now);
         runTasks();
         if (now >= session.wakeAt()) {

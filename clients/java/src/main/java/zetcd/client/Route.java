@@ -44,6 +44,13 @@ final class Route {
         }
     }
 
+    /** Makes the next connection go to the given member, without a backoff. */
+    void choose(String endpoint) {
+        position = endpoints.indexOf(endpoint);
+        avoided.remove(endpoint);
+        excuse();
+    }
+
     /** Skips the backoff after the next failure, for cases where the member is not at fault. */
     void excuse() {
         failures = -1;

@@ -4,6 +4,7 @@ import java.util.ArrayDeque;
 import java.util.Deque;
 import java.util.List;
 import java.util.concurrent.TimeUnit;
+import java.util.function.Consumer;
 import java.util.random.RandomGenerator;
 import zetcd.messages.AuthenticateResponse;
 import zetcd.messages.ClientHello;
@@ -38,6 +39,10 @@ final class Session {
     private static final long GOAWAY_SPREAD = SECOND / 10;
     private static final long PING_INTERVAL_MILLIS_MAX = 60_000;
     private static final long PAUSE_MILLIS_MAX = 10_000;
+    /** The feature with which a client asks to be told that its member has no leader. */
+    private static final String REDIRECT = "redirect";
+    /** The feature that a member lists while it has no leader. */
+    private static final String LEADERLESS = "leaderless";
 
     enum State { IDLE, CONNECTING, LOGGING_IN, READY, PAUSED, CLOSED }
 
@@ -58,6 +63,11 @@ final class Session {
     /** The optional protocol features that the member supports. */
     List<String> features = List.of();
 
+    /** The connection whose member has reported that it has no leader, until {@link Loop} starts a search. */
+    Connection redirected;
+
+    /** Receives the result of the {@link #visit} in progress, if there is one. */
+    private Consumer<Boolean> visitor;
     private State state = State.IDLE;
     private ZetcdException lastError;
     private long connectionsCount;
@@ -120,7 +130,11 @@ final class Session {
         }
         lastReceived = lastTurn = now;
         try {
-            take(Frame.decode(bytes), now);
+            if (visitor == null) {
+                take(Frame.decode(bytes), now);
+            } else {
+                visited(Frame.decode(bytes), now);
+            }
         } catch (MalformedException error) {
             end(new NotConnectedException(route.endpoint() + " sent a bad frame: " + error.getMessage()), now, true);
         }
@@ -135,6 +149,7 @@ final class Session {
             case Frame.WATCH -> watches.receive(frame, now);
             case Frame.PING -> send(Frame.encode(Frame.PONG, frame.requestId()));
             case Frame.GOAWAY -> goAway(frame.body(GoAway.class), now);
+            case Frame.REDIRECT -> redirected = frame.requestId() == 0 ? connection : redirected;
             default -> { } // PONG has said that the member lives; a later version may send more.
         }
     }
@@ -264,7 +279,7 @@ final class Session {
     private void connect() {
         connection = new Connection(++connectionsCount, route.endpoint());
         outbox.clear();
-        ClientHello hello = new ClientHello().withFeatures(List.of(Fence.FEATURE));
+        ClientHello hello = new ClientHello().withFeatures(List.of(Fence.FEATURE, REDIRECT));
         send(Frame.encode(Frame.HELLO, 0, 0, hello.withClient(options.clientName()).withToken(login.token).toBytes()));
     }
 
@@ -293,7 +308,9 @@ final class Session {
 
     private void end(ZetcdException error, long now, boolean moves, long pause) {
         String event = state == State.CONNECTING ? "connection failed" : "session ended";
-        log.warn(event, "endpoint=" + route.endpoint() + " error=" + error.getMessage());
+        log.warn(event, "endpoint=" + (connection == null ? route.endpoint() : connection.endpoint) + " error="
+                + error.getMessage());
+        endVisit(false);
         lastError = error;
         connection = null;
         outbox.clear();
@@ -322,6 +339,33 @@ final class Session {
     void leave(ZetcdException error, long now) {
         if (state == State.READY && route.hasOthers()) {
             end(new NotConnectedException(route.endpoint() + ": " + error.getMessage()), now, true);
+        }
+    }
+
+    /** Leaves the given connection for a member that has a leader, unless a write is in flight. */
+    void moveTo(String endpoint, Connection origin, long now) {
+        if (connection == origin && state != State.CLOSED && !calls.hasMutationInFlight()) {
+            route.choose(endpoint);
+            end(new NotConnectedException(origin.endpoint() + ": it has no leader"), now, false);
+        }
+    }
+
+    /** Greets a member, and reports whether it has a leader. Only for a session without calls; see {@link Search}. */
+    void visit(String endpoint, long now, Consumer<Boolean> result) {
+        visitor = result;
+        route.choose(endpoint);
+        want(now);
+    }
+
+    private void visited(Frame first, long now) {
+        endVisit(first.type() == Frame.WELCOME && !first.body(Welcome.class).features().contains(LEADERLESS));
+        end(new NotConnectedException("the visit is over"), now, false);
+    }
+
+    private void endVisit(boolean hasLeader) {
+        if (visitor != null) {
+            visitor.accept(hasLeader);
+            visitor = null;
         }
     }
 

@@ -14,7 +14,7 @@ public record Frame(int type, long requestId, long deadlineMillis, byte[] bytes)
     /** Frame types. */
     public static final int HELLO = 1, WELCOME = 2, REQ = 3, RES = 4, PARTIAL = 5, ERR = 6, CANCEL = 7;
     /** Additional frame types. */
-    public static final int WATCH = 8, CREDIT = 9, PING = 10, PONG = 11, GOAWAY = 12;
+    public static final int WATCH = 8, CREDIT = 9, PING = 10, PONG = 11, GOAWAY = 12, REDIRECT = 13;
 
     private static final int HEADER_BYTES = 16;
     private static final byte MAGIC = 0x5a;
