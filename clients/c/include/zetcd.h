@@ -103,7 +103,7 @@ ZETCD_API int zetcd_call(zetcd *client, int tag, const void *request, void **res
 
 /* --- Clients ------------------------------------------------------------------------------------------ */
 
-/** Client options. A field that is left at zero takes its default value. */
+/** Client options. A field that is left at zero takes its default value. A timeout of -1 means no limit. */
 typedef struct zetcd_options {
     /** Timeout for each call in milliseconds, including retries and failover. 0 means the default of 5000. */
     int64_t timeout_ms;
@@ -141,7 +141,7 @@ ZETCD_API zetcd *zetcd_open(const char *endpoints, const zetcd_options *options,
 /** Close a client and all of its watches. Pending calls are discarded without invoking their callbacks. */
 ZETCD_API void zetcd_close(zetcd *client);
 
-/** Set the timeout for subsequent calls. Pass 0 to restore the timeout that the client was opened with. */
+/** Set the timeout for subsequent calls. Pass 0 for the one that the client was opened with, or -1 for no limit. */
 ZETCD_API void zetcd_set_timeout(zetcd *client, int64_t timeout_ms);
 
 /**
@@ -347,7 +347,7 @@ typedef void zetcd_done(void *context, const zetcd_error *error, void *response)
 /**
  * Send a request without waiting for the response.
  *
- * @param timeout_ms  0 = the client's
+ * @param timeout_ms  0 = the client's; -1 = no limit
  * @return a call id for zetcd_cancel, or 0 if the request was rejected, in which case done will not be called
  */
 ZETCD_API uint64_t zetcd_submit(zetcd *client, int tag, const void *request, int64_t timeout_ms, zetcd_done *done,

@@ -34,8 +34,8 @@ static bool own_options(zetcd *client, const zetcd_options *options)
     if (options != NULL)
         *to = *options;
     to->name = to->name != NULL ? to->name : "libzetcd";
-    to->timeout_ms = to->timeout_ms > 0 ? to->timeout_ms : TIMEOUT;
-    to->connect_timeout_ms = to->connect_timeout_ms > 0 ? to->connect_timeout_ms : CONNECT_TIMEOUT;
+    to->timeout_ms = timeout_or(to->timeout_ms, TIMEOUT);
+    to->connect_timeout_ms = timeout_or(to->connect_timeout_ms, CONNECT_TIMEOUT);
     to->calls_max = to->calls_max > 0 ? to->calls_max : CALLS_MAX;
     to->frame_bytes_max = to->frame_bytes_max > 0 ? to->frame_bytes_max : FRAME_BYTES_MAX;
     client->timeout_ms = to->timeout_ms;
@@ -82,6 +82,7 @@ static void destroy(zetcd *client)
         }
     }
     cleaners_free(client);
+    transport_shut(&client->search.transport, 0);
     transport_free(&client->transport);
     const zetcd_options *options = &client->options;
     const char *texts[] = {options->user, options->password, options->token, options->server_keys_file,
@@ -113,6 +114,10 @@ zetcd *zetcd_open(const char *endpoints, const zetcd_options *options, zetcd_err
     const char *problem;
     if (!own_options(client, options))
         fail_memory(error);
+    else if (client->options.key_file != NULL && client->options.server_keys_file == NULL)
+        fail_argument(error, "key_file needs server_keys_file, without which nothing is encrypted");
+    else if (client->options.user == NULL && client->options.password != NULL && *client->options.password != 0)
+        fail_argument(error, "password needs user");
     else if ((problem = keys_load(&client->transport.keys, &client->options)) != NULL)
         fail_argument(error, problem);
     else if (own_endpoints(client, endpoints, error) == 0 && transport_init(&client->transport, error))
@@ -132,7 +137,7 @@ void zetcd_close(zetcd *client)
 
 void zetcd_set_timeout(zetcd *client, int64_t timeout_ms)
 {
-    client->timeout_ms = timeout_ms > 0 ? timeout_ms : client->options.timeout_ms;
+    client->timeout_ms = timeout_or(timeout_ms, client->options.timeout_ms);
 }
 
 /* --- event processing ------------------------------------------------------------------------------------- */
@@ -216,6 +221,7 @@ void zetcd_step(zetcd *client)
         session_timer(client);
         /* Receive before sending, so that no request is sent on a session that has closed since the last step. */
         receive(client);
+        search_step(client);
         calls_send(client);
         deliver(client);
         clean_at = cleaners_tend(client);
@@ -228,6 +234,7 @@ void zetcd_step(zetcd *client)
     }
     int64_t due = earliest(client->timer_at, earliest(client->deadline_at, client->retry_at));
     due = earliest(earliest(due, clean_at), earliest(client->progress_at, client->transport.probe_at));
+    due = earliest(due, search_due(client));
     transport_arm(&client->transport, has_more ? client->now : due, client->now);
 }
 

@@ -3,6 +3,7 @@
  *
  *   transport   sockets, the file descriptor with its timer; with keys, loss and probe
  *   session     HELLO to the end of a connection, log-in, which member is next
+ *   search      finds a member that has a leader
  *   calls       requests, from the moment they are made until they have their answer
  *   fence       keeps a write whose outcome is unknown from happening later
  *   streams     watches across connections
@@ -39,6 +40,12 @@ static inline int64_t add(int64_t number, int64_t more)
 static inline int64_t earliest(int64_t one, int64_t other)
 {
     return one < other ? one : other;
+}
+
+/** Interpret a timeout from the caller, for which 0 selects the default and -1 means no limit. */
+static inline int64_t timeout_or(int64_t timeout_ms, int64_t usual)
+{
+    return timeout_ms < 0 ? FAR : timeout_ms > 0 ? timeout_ms : usual;
 }
 
 typedef enum session_state { IDLE, CONNECTING, LOGGING_IN, READY, PAUSED } session_state;
@@ -161,6 +168,17 @@ typedef struct fence {
     bool has_unfenced_write;
 } fence;
 
+typedef struct search {
+    bool is_running;
+    /** Borrows the context and the epoll set of the session's transport, and has no timer. */
+    transport transport;
+    /** The session's connection, for which the search runs. */
+    uint64_t connection;
+    /** The endpoint that is being greeted, and the time at which to give up on it. */
+    size_t position;
+    int64_t deadline;
+} search;
+
 typedef struct cleaner cleaner;
 
 struct zetcd {
@@ -175,6 +193,7 @@ struct zetcd {
     endpoint *endpoints;
     size_t endpoints_count;
     transport transport;
+    search search;
     int64_t now;
     uint64_t random;
     int64_t timeout_ms;
@@ -263,6 +282,8 @@ void session_broken(zetcd *client, loss cause);
  * unknown outcome.
  */
 void session_move_on(zetcd *client, const zetcd_error *error);
+/** Move to an endpoint that has a leader, unless doing so would leave a write with an unknown outcome. */
+void session_move_to(zetcd *client, size_t position);
 void session_timer(zetcd *client);
 /** Detect whether this process has been inactive long enough for the session to time out. */
 void session_wake(zetcd *client);
@@ -278,6 +299,16 @@ void login_after(zetcd *client, uint64_t id);
 /** Return an exponential backoff delay that doubles with each attempt. Half of the delay is random jitter. */
 int64_t random_pause(zetcd *client, int64_t first, int64_t longest, int attempts);
 bool send_message(zetcd *client, int frame, uint64_t id, const message_type *type, const void *message);
+/** Send HELLO. token may be NULL. */
+void send_hello(const zetcd *client, transport *link, const char *token);
+bool has_feature(const zetcd_welcome *welcome, const char *name);
+
+/* search.c */
+/** Start a search, unless one is running. */
+void search_begin(zetcd *client);
+void search_step(zetcd *client);
+/** Return the time at which to call search_step again. */
+int64_t search_due(const zetcd *client);
 
 /* calls.c */
 void list_append(call_list *list, call *each);

@@ -62,7 +62,7 @@ static uint64_t submit(zetcd *client, int tag, const void *request, int64_t time
 uint64_t zetcd_submit(zetcd *client, int tag, const void *request, int64_t timeout_ms, zetcd_done *done, void *context,
     zetcd_error *error)
 {
-    uint64_t number = submit(client, tag, request, timeout_ms, done, context, error);
+    uint64_t number = submit(client, tag, request, timeout_or(timeout_ms, 0), done, context, error);
     if (number != 0)
         client_hurry(client);
     return number;

@@ -33,13 +33,27 @@ int64_t random_pause(zetcd *client, int64_t first, int64_t longest, int attempts
     return pause / 2 + (int64_t)(client->random % (uint64_t)(pause / 2 + 1));
 }
 
-bool send_message(zetcd *client, int frame, uint64_t id, const message_type *type, const void *message)
+static bool send_on(transport *link, int frame, uint64_t id, const message_type *type, const void *message)
 {
     buffer body = {0};
     bool is_sent = encode_message(&body, type, message) == CODEC_OK &&
-                   transport_send(&client->transport, frame, id, 0, body.data, body.size);
+                   transport_send(link, frame, id, 0, body.data, body.size);
     free(body.data);
     return is_sent;
+}
+
+bool send_message(zetcd *client, int frame, uint64_t id, const message_type *type, const void *message)
+{
+    return send_on(&client->transport, frame, id, type, message);
+}
+
+void send_hello(const zetcd *client, transport *link, const char *token)
+{
+    static const int64_t minors[] = {0};
+    static const zetcd_bytes features[] = {{"partial-range", 13}, {"fence", 5}, {"redirect", 8}};
+    zetcd_client_hello hello = {
+        minors, 1, features, 3, zetcd_text(client->options.name), zetcd_text(token != NULL ? token : "")};
+    send_on(link, FRAME_HELLO, 0, &type_client_hello, &hello);
 }
 
 static const char *url_of(const zetcd *client)
@@ -86,11 +100,7 @@ void session_connect(zetcd *client)
     if (problem != NULL)
         log_event(client, ZETCD_LOG_WARNING, "key file unreadable: error=%s", problem);
     transport_open(&client->transport, member->url, &member->trial, &client->options);
-    static const int64_t minors[] = {0};
-    static const zetcd_bytes features[] = {{"partial-range", 13}, {"fence", 5}};
-    zetcd_client_hello hello = {minors, 1, features, 2, zetcd_text(client->options.name),
-        zetcd_text(client->token != NULL ? client->token : "")};
-    send_message(client, FRAME_HELLO, 0, &type_client_hello, &hello);
+    send_hello(client, &client->transport, client->token);
 }
 
 void session_end(zetcd *client, const zetcd_error *error, int64_t pause, bool moves)
@@ -167,6 +177,18 @@ void session_move_on(zetcd *client, const zetcd_error *error)
         return;
     if (!calls_have_unanswered_write(client))
         session_end(client, error, 0, true);
+}
+
+void session_move_to(zetcd *client, size_t position)
+{
+    if (calls_have_unanswered_write(client))
+        return;
+    zetcd_error error;
+    set_not_connected(&error, url_of(client), "it has no leader");
+    client->failures = 0;
+    session_end(client, &error, 0, false);
+    client->position = position;
+    client->endpoints[position].not_before = 0;
 }
 
 /* --- login ---------------------------------------------------------------------------------------------- */
@@ -273,7 +295,7 @@ static int64_t at_least(int64_t value, int64_t least)
     return value > least ? value : least;
 }
 
-static bool has_feature(const zetcd_welcome *welcome, const char *name)
+bool has_feature(const zetcd_welcome *welcome, const char *name)
 {
     for (size_t i = 0; i < welcome->features_count; i++)
         if (strcmp(welcome->features[i].data, name) == 0)
@@ -393,6 +415,10 @@ void session_frame(zetcd *client, const uint8_t *frame, size_t size)
         break;
     case FRAME_PING:
         transport_send(&client->transport, FRAME_PONG, id, 0, NULL, 0);
+        break;
+    case FRAME_REDIRECT:
+        if (id == 0)
+            search_begin(client);
         break;
     default: /* A type of a later minor version says nothing to this one. */
         break;

@@ -128,7 +128,7 @@ static bool set_options(transport *link, const char *url, const zetcd_options *o
 static bool open_monitor(transport *link)
 {
     char address[64];
-    snprintf(address, sizeof(address), "inproc://monitor-%u", ++link->number);
+    snprintf(address, sizeof(address), "inproc://monitor-%p-%u", (void *)link, ++link->number);
     return zmq_socket_monitor(link->socket, address, EVENTS) == 0 &&
            (link->monitor = zmq_socket(link->context, ZMQ_PAIR)) != NULL && set_int(link->monitor, ZMQ_LINGER, 0) &&
            zmq_connect(link->monitor, address) == 0 && watch_fd(link, fd_of(link->monitor)) &&

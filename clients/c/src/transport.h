@@ -1,5 +1,5 @@
 /*
- * A client's single connection, consisting of a DEALER socket, a monitor that detects disconnects, and a file
+ * A client's connection, consisting of a DEALER socket, a monitor that detects disconnects, and a file
  * descriptor for event loops.
  */
 #ifndef TRANSPORT_H

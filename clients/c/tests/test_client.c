@@ -124,6 +124,27 @@ static void test_callback(void)
     gateway_stop(&server);
 }
 
+static void test_options(void)
+{
+    gateway server = {0};
+    gateway_start(&server);
+    zetcd_error error;
+    check(zetcd_open(server.url, &(zetcd_options){.key_file = "ann.key"}, &error) == NULL &&
+              strstr(error.text, "server_keys_file") != NULL,
+        "a key that would not encrypt is refused");
+    check(zetcd_open(server.url, &(zetcd_options){.password = "secret"}, &error) == NULL &&
+              error.number == ZETCD_ERROR_INVALID_ARGUMENT,
+        "a password without a user is refused");
+    zetcd *client = zetcd_open(server.url, &(zetcd_options){.timeout_ms = -1}, NULL);
+    check(client->timeout_ms == FAR && zetcd_put(client, KEY, VALUE, &error) == 0, "-1 means no limit");
+    zetcd_set_timeout(client, 50);
+    zetcd_delete_range_request deletion = {.key = KEY};
+    zetcd_submit(client, ZETCD_DELETE_RANGE_REQUEST, &deletion, -1, never_done, NULL, NULL);
+    check(client->waiting.first->deadline == FAR, "also for a single call");
+    zetcd_close(client);
+    gateway_stop(&server);
+}
+
 static void test_login(void)
 {
     gateway server = {.wants_user = true};
@@ -278,6 +299,7 @@ int main(int count, char **arguments)
     test_flood();
     test_queue();
     test_callback();
+    test_options();
     test_login();
     test_keys();
     test_lost_lease();
