@@ -31,10 +31,13 @@ LOWEST_TESTS = (
     "tests/unit/backup/stores/test_cloud.py::test_objects_are_written_once",
     "tests/integration/test_dependencies.py",
 )
-#: Tests for the areas that a new Python version affects: dependencies, the event loop, fork, threads and GC.
+#: Tests for the areas that a new Python version affects: dependencies, the event loop, fork, threads, GC and
+#: the defaults of `ssl` and `pathlib`.
 NEWEST_TESTS = (
     *LOWEST_TESTS,
     "tests/unit/client",
+    "tests/unit/backup/stores/test_{directory,opening}.py",
+    "tests/unit/operator/test_lightkube.py",
     "tests/unit/test_supervisor.py",
     "tests/integration/test_single_node.py::test_the_api_end_to_end",
     "tests/integration/python_client/test_holders.py",

@@ -7,7 +7,7 @@ from contextlib import suppress
 from pathlib import Path
 
 from zetcd.backup.continuity import MemberNotReady
-from zetcd.backup.stores.directory import DirectoryStore
+from zetcd.backup.stores.directory import DirectoryStore, is_directory
 from zetcd.backup.stores.object_store import ObjectStore
 from zetcd.config.installation import KEYS_FOLDER, MOVED_SUFFIX, ArchiveTarget
 
@@ -16,7 +16,7 @@ class MountedArchive(DirectoryStore):
     """A directory that is used only while it contains ``setup/``, so that a bare mount point is never written to."""
 
     def _require_disk(self, name: str) -> None:
-        if not (self._root / KEYS_FOLDER).is_dir():
+        if not is_directory(self._root / KEYS_FOLDER):
             raise MemberNotReady(
                 f"the archive's setup folder is not in {self._root}: waiting for its disk to be mounted"
             )

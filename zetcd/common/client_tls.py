@@ -8,13 +8,17 @@ import ssl
 _HOSTNAME_MISMATCH = 62
 
 
+def accept_chains_like_go(context: ssl.SSLContext) -> None:
+    """Accept an intermediate CA as a trust anchor, and certificates without key identifiers or a key usage."""
+    context.verify_flags |= ssl.VERIFY_X509_PARTIAL_CHAIN
+    context.verify_flags &= ~ssl.VERIFY_X509_STRICT
+
+
 def client_context() -> ssl.SSLContext:
     """Return a context for gRPC that follows Go's verification rules, and has no certificates yet."""
     context = ssl.SSLContext(ssl.PROTOCOL_TLS_CLIENT)
     context.set_alpn_protocols(["h2"])
-    # Go accepts an intermediate CA as a trust anchor, and accepts certificates without key identifiers.
-    context.verify_flags |= ssl.VERIFY_X509_PARTIAL_CHAIN
-    context.verify_flags &= ~ssl.VERIFY_X509_STRICT
+    accept_chains_like_go(context)
     # Otherwise, a client certificate for a user who is named like a host would pass for that host.
     context.hostname_checks_common_name = False
     return context

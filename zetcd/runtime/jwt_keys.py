@@ -20,7 +20,7 @@ from cryptography import x509
 from cryptography.exceptions import UnsupportedAlgorithm
 from cryptography.hazmat.primitives import serialization
 from cryptography.hazmat.primitives.asymmetric import ec, ed25519, rsa
-from jwt import InsecureKeyLengthWarning, InvalidSignatureError, PyJWS, PyJWTError
+from jwt import InsecureKeyLengthWarning, InvalidSignatureError, PyJWK, PyJWS, PyJWTError
 from jwt.algorithms import HMACAlgorithm
 
 from zetcd.config.auth_token import JwtOptions
@@ -67,6 +67,13 @@ class Keys(NamedTuple):
     #: The signing key, or None if this member can only verify tokens.
     signing: PrivateKey | bytes | None
     verifying: tuple[PublicKey | bytes, ...]
+
+
+class _BoundKeys(NamedTuple):
+    """`Keys` in the form that PyJWT takes, which ties each key to the signing method."""
+
+    signing: PyJWK | None
+    verifying: tuple[PyJWK, ...]
 
 
 def read_keys(options: JwtOptions) -> Keys:
@@ -140,7 +147,19 @@ class JwtTokens:
             self._signer.register_algorithm(self._method, _Secret(_HASHES[self._method]))
         else:
             self._signer = PyJWS(algorithms=(self._method,))
-        self._check_keys(self._keys)
+        self._bound = self._bind_all(self._keys)
+
+    def _bind_all(self, keys: Keys) -> _BoundKeys:
+        self._check_keys(keys)
+        signing = None if keys.signing is None else self._bind(keys.signing)
+        return _BoundKeys(signing, tuple(self._bind(key) for key in keys.verifying))
+
+    def _bind(self, key: PrivateKey | PublicKey | bytes) -> PyJWK:
+        algorithm = self._signer.get_algorithm_by_name(self._method)
+        bound = PyJWK(algorithm.to_jwk(key, as_dict=True), self._method)
+        # PyJWK chooses the library's own HMAC algorithm, which refuses some of the secrets that `_Secret` accepts.
+        bound.Algorithm = algorithm
+        return bound
 
     def _check_keys(self, keys: Keys) -> None:
         """Reject keys that are incompatible with the signing method, such as keys on the wrong curve.
@@ -165,7 +184,7 @@ class JwtTokens:
         before, log = self._keys, structlog.get_logger()
         try:
             keys = read_keys(self._options)
-            self._check_keys(keys)
+            bound = self._bind_all(keys)
         except (OSError, ValueError, MemoryError) as error:
             if self._files.retry_after(error):
                 return
@@ -173,15 +192,16 @@ class JwtTokens:
             # time the files change.
             log.warning("failed to reload JWT keys; keeping the previous keys", error=str(error))
         else:
-            self._keys = keys
+            self._keys, self._bound = keys, bound
             self._revocations += any(key not in self._keys.verifying for key in before.verifying)
             log.info("reloaded JWT keys", files=self._files.paths)
 
     def issue(self, user: str, state: AuthState) -> str:
-        if self._keys.signing is None:
+        signing = self._bound.signing
+        if signing is None:
             raise TokensVerifyOnly
         claims = claims_for(user, state.revision, self._options, self._wall_seconds())
-        return self._signer.encode(claims, self._keys.signing, self._method)
+        return self._signer.encode(claims, signing, self._method)
 
     def read(self, text: str, records: AuthRecords) -> VerifiedToken | None:
         """See `Tokens.read`.
@@ -205,7 +225,7 @@ class JwtTokens:
         """Return a token's claims if it was signed with a known key, and None otherwise."""
         if len(text) > TOKEN_CHARS_MAX or not text.isascii():
             return None
-        for key in self._keys.verifying:
+        for key in self._bound.verifying:
             try:
                 claims: bytes = self._signer.decode(text, key, (self._method,))
             except InvalidSignatureError:

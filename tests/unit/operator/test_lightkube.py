@@ -1,9 +1,11 @@
 """Tests for the operator's assumptions about lightkube and its HTTP client.
 
-These tests make no network requests.
+These tests need no apiserver.
 """
 
+import asyncio
 import json
+import ssl
 from functools import partial
 
 import httpx2
@@ -11,6 +13,7 @@ import lightkube
 import pytest
 from lightkube.config.models import Cluster, User
 
+from tests.certificates import Authority
 from zetcd.operator.effects import kube
 from zetcd.operator.effects.kube import KubeError
 
@@ -66,3 +69,39 @@ def test_a_watch_takes_any_text_in_an_annotation(client, wait):
         return [each async for each in calls.watch("Pod", "prod", "")]
 
     assert wait(watch()) == [metadata] * 2
+
+
+@pytest.mark.parametrize("trusted", ["root", "intermediate", "stranger"])
+def test_an_authority_without_a_key_usage_is_trusted_as_by_kubectl(
+    trusted, monkeypatch, wait, tmp_path
+):
+    async def answer(reader, writer):
+        await reader.readuntil(b"\r\n\r\n")
+        writer.write(b"HTTP/1.1 200 OK\r\nContent-Length: 2\r\nConnection: close\r\n\r\n{}")
+        writer.close()
+        await writer.wait_closed()
+
+    async def get():
+        async with await asyncio.start_server(answer, "127.0.0.1", ssl=context) as server:
+            url = f"https://127.0.0.1:{server.sockets[0].getsockname()[1]}"
+            cluster = Cluster(server=url, certificate_auth=str(tmp_path / f"{trusted}.pem"))
+            config = lightkube.KubeConfig.from_one(cluster=cluster, user=User(token="secret"))
+            monkeypatch.setattr(lightkube.KubeConfig, "from_env", lambda: config)
+            calls = kube.Kube()
+            try:
+                return await calls.get("Pod", "prod", "main-0")
+            finally:
+                await calls.close()
+
+    root = Authority(tmp_path, "root")
+    Authority(tmp_path, "stranger")
+    issuer = Authority(tmp_path, "intermediate", root) if trusted == "intermediate" else root
+    issued = issuer.issue("apiserver", addresses=("127.0.0.1",))
+    context = ssl.SSLContext(ssl.PROTOCOL_TLS_SERVER)
+    context.load_cert_chain(issued.certificate, issued.key)
+    monkeypatch.setenv("no_proxy", "*")
+    if trusted == "stranger":
+        with pytest.raises(KubeError, match="CERTIFICATE_VERIFY_FAILED"):
+            wait(get())
+    else:
+        assert wait(get()) == {}

@@ -9,6 +9,7 @@ from __future__ import annotations
 import errno
 import os
 import secrets
+import stat
 import time
 from collections.abc import Iterable, Iterator
 from contextlib import contextmanager, suppress
@@ -47,6 +48,18 @@ def _explaining_denial() -> Iterator[None]:
         raise PermissionError(error.errno, text) from error
 
 
+@_explaining_denial()
+def is_directory(path: Path) -> bool:
+    """Return whether ``path`` is a directory, or raise `OSError` if that cannot be told.
+
+    Since Python 3.14, `Path.is_dir` hides every error, so an unreadable archive would pass for a missing one.
+    """
+    try:
+        return stat.S_ISDIR(path.stat().st_mode)
+    except (FileNotFoundError, NotADirectoryError):
+        return False
+
+
 class DirectoryStore:
     """An `ObjectStore` that stores objects as files under ``root``."""
 
@@ -61,9 +74,8 @@ class DirectoryStore:
         """Raise an error if the directory is missing, or if its disk has been unmounted."""
         device = self._root.stat().st_dev
         # A network file system may get a different device number when it is remounted.
-        if (
-            self._device not in (None, device)
-            and not (self._root / name.split("/", maxsplit=1)[0]).is_dir()
+        if self._device not in (None, device) and not is_directory(
+            self._root / name.split("/", maxsplit=1)[0]
         ):
             raise OSError(
                 f"{self._root} is now on a different file system that does not contain the archive: remount the "
@@ -74,7 +86,7 @@ class DirectoryStore:
     def check(self, name: str) -> None:
         self._root.stat()
         folder = (self._root / name).parent
-        folder = folder if folder.is_dir() else self._root
+        folder = folder if is_directory(folder) else self._root
         if not os.access(folder, os.W_OK | os.X_OK):
             raise OSError(
                 f"{folder} is not writable by the current user: change its owner, or mount it read-write"
@@ -154,7 +166,7 @@ class DirectoryStore:
 
     @_explaining_denial()
     def folders(self) -> list[str]:
-        return sorted(each.name for each in self._root.iterdir() if each.is_dir())
+        return sorted(each.name for each in self._root.iterdir() if is_directory(each))
 
     def delete(self, name: str) -> None:
         path = self._root / name

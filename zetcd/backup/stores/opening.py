@@ -7,7 +7,7 @@ from pathlib import Path
 from typing import Final
 from urllib.parse import unquote, urlsplit
 
-from zetcd.backup.stores.directory import DirectoryStore
+from zetcd.backup.stores.directory import DirectoryStore, is_directory
 from zetcd.backup.stores.object_store import ObjectStore
 from zetcd.common.extras import install_command
 from zetcd.errors import InvalidArgument
@@ -28,6 +28,7 @@ def open_store(
 
     Raises:
         InvalidArgument: the location does not exist or cannot be used.
+        OSError: the directory cannot be examined.
     """
     path = Path(url)
     if "://" in url or url.startswith("file:"):
@@ -44,7 +45,7 @@ def open_store(
                 limit="a URL such as file:///backups/prod, s3://bucket/prod, gs://… or az://…",
             )
         path = Path(unquote(parts.path))
-    if not path.is_dir():
+    if not is_directory(path):
         raise InvalidArgument(
             f"{field} is {url!r}, but the directory {path} does not exist: mount the disk or create the directory"
         )

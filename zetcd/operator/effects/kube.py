@@ -11,8 +11,9 @@ from typing import Final
 import httpx2
 import lightkube
 import msgspec
-from lightkube.config.client_adapter import AsyncClient, ConnectionParams
+from lightkube.config.client_adapter import ConnectionParams
 
+from zetcd.common.client_tls import accept_chains_like_go
 from zetcd.operator.names import API_VERSION
 from zetcd.operator.spec import Json
 
@@ -89,9 +90,9 @@ class Kube:
         if config.user is None:
             raise KubeError("the current kubeconfig context does not specify a user")
         try:
-            self._http = AsyncClient(
-                config, ConnectionParams(timeout=httpx2.Timeout(CALL_SECONDS + 1))
-            )
+            params = ConnectionParams(timeout=httpx2.Timeout(CALL_SECONDS + 1)).httpx_params(config)
+            accept_chains_like_go(params["verify"])
+            self._http = httpx2.AsyncClient(**params)
         except (lightkube.ConfigError, OSError) as error:
             raise KubeError(f"cannot use the credentials in the kubeconfig: {error}") from None
         #: Limits the number of concurrent API calls made to reconcile resources. Lease calls are exempt from this

@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import errno
 import sys
 from pathlib import Path
 
@@ -33,6 +34,18 @@ def test_a_directory_that_is_missing_may_be_a_disk(tmp_path: Path) -> None:
     with pytest.raises(InvalidArgument, match="mount"):
         open_store(str(tmp_path / "prod"), "--to")
     assert not (tmp_path / "prod").exists()
+
+
+def test_an_archive_that_cannot_be_examined_is_not_called_missing(tmp_path: Path) -> None:
+    (tmp_path / "loop").symlink_to("loop")
+    # Unlike a denied permission, this error also reaches root.
+    for look in (
+        lambda: open_store(str(tmp_path / "loop"), "--from"),
+        open_store(str(tmp_path), "--from").folders,
+    ):
+        with pytest.raises(OSError, match="loop") as raised:
+            look()
+        assert raised.value.errno == errno.ELOOP
 
 
 def test_what_has_to_be_installed_is_named(monkeypatch: pytest.MonkeyPatch) -> None:
