@@ -89,9 +89,9 @@ def assert_administrators_can_log_in(site):
                 ann.authenticate("root", guess)
         ann.authenticate("ann", Path("ann/password").read_text())
         ann.user_add("robot", no_password=True)
-        for name, has_warning in (("root", False), ("robot", True)):
+        for name, fails in (("root", False), ("robot", True)):
             done = run(site, ZETCDCTL, f"user passwd {name} --interactive=false", "secret\n")
-            assert (done.returncode, "cannot log in" in done.stderr) == (0, has_warning)
+            assert (done.returncode, "cannot log in" in done.stderr) == (int(fails), fails)
         ann.authenticate("root", "secret")
         ann.user_delete("ann")
     site.type("a", "grant ann --admin", "may have been revoked")

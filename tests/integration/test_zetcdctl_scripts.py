@@ -2,9 +2,12 @@
 
 from __future__ import annotations
 
+import asyncio
 import os
 import signal
+import socket
 import sys
+from concurrent.futures import ThreadPoolExecutor
 from contextlib import ExitStack, suppress
 
 import psutil
@@ -14,7 +17,7 @@ from tests.integration.cluster import Cluster
 from tests.integration.signals import signal_another_thread
 from tests.integration.zetcdctl import Control
 from tests.waiting import wait_until
-from zetcd.client import Client
+from zetcd.client import AsyncClient, AsyncLeaseSession, Client, ClientOptions, LeaseSession
 from zetcd.commands.zetcdctl.exits import Exit
 
 pytestmark = [pytest.mark.integration, pytest.mark.usefixtures("sigint_is_heard")]
@@ -300,3 +303,85 @@ def test_output_to_a_full_disk_fails_with_a_message(cluster):
     with Control(cluster.endpoints).started("put", "key", "value", under=under) as running:
         assert running.lines(1)[0].startswith("Error: ")
         assert running.wait() != 0
+
+
+def mirror_of(cluster, *flags):
+    arguments = ("--prefix=job/from/", "--dest-prefix=job/to/", *flags, cluster.endpoints[0])
+    return Control(cluster.endpoints).started("make-mirror", *arguments)
+
+
+def copy_of(client, name):
+    return wait_until(lambda: client.get(f"job/to/{name}").kvs)[0]
+
+
+def test_a_mirrored_lease_is_renewed_replaced_and_left_to_expire(cluster, client):
+    lease = client.lease_grant(3600).id
+    client.put("job/from/old", "", lease=lease)
+    with mirror_of(cluster) as mirror, LeaseSession(client, 6) as session:
+        twin = copy_of(client, "old").lease
+        assert (twin != lease, client.time_to_live(twin).granted_ttl) == (True, 3600)
+        client.lease_revoke(twin)
+        client.put("job/from/new", "", lease=lease)
+        assert copy_of(client, "new").lease == copy_of(client, "old").lease != twin
+        client.put("job/from/lock", "", lease=session.lease_id)
+        client.lease_revoke(copy_of(client, "lock").lease)
+        twin = copy_of(client, "lock").lease
+        client.put("job/clock", "", lease=client.lease_grant(7).id)
+        wait_until(lambda: not client.get("job/clock").kvs)
+        assert copy_of(client, "lock").lease == twin
+        client.put("job/from/plain", "")
+        assert copy_of(client, "plain").lease == 0
+        assert mirror.interrupt() == Exit.INTERRUPTED
+        assert ": 3." in mirror.lines(1)[0]
+        wait_until(lambda: not client.get("job/to/lock").kvs)
+
+
+def test_a_resumed_mirror_copies_leased_keys_again(cluster, client):
+    client.put("job/from/plain", "")
+    revision = client.put("job/from/lock", "", lease=client.lease_grant(3600).id).header.revision
+    with mirror_of(cluster, f"--rev={revision + 1}"):
+        assert copy_of(client, "lock").lease
+    assert not client.get("job/to/plain").kvs
+    with mirror_of(cluster, "--no-leases"):
+        copy_of(client, "plain")
+        assert not copy_of(client, "lock").lease
+
+
+@pytest.fixture
+def silent():
+    with socket.create_server(("127.0.0.1", 0)) as listener:
+        yield f"127.0.0.1:{listener.getsockname()[1]}"
+
+
+@pytest.mark.parametrize("scheme", ["tcp", "http"])
+def test_a_silent_endpoint_does_not_hold_up_the_others(cluster, silent, scheme):
+    node = cluster.nodes[0]
+    port = node.native_port if scheme == "tcp" else node.client_port
+    ctl = Control([f"{scheme}://{silent}", f"{scheme}://127.0.0.1:{port}"])
+    timeouts = ("--dial-timeout=1h", "--command-timeout=1m")
+    assert ctl(*timeouts, "lock", "job", "--", "echo", "held") == "held\n"
+
+
+@pytest.mark.parametrize("scheme", ["tcp://", "http://", ""])
+def test_the_command_timeout_includes_the_dialling(silent, scheme):
+    ctl = Control([f"{scheme}{silent}", f"{scheme}127.0.0.1:1"])
+    done = ctl.run("--dial-timeout=1h", "--command-timeout=0.2s", "put", "key", "value")
+    assert done.returncode == Exit.BAD_CONNECTION
+
+
+def test_the_search_for_a_member_does_not_count_against_a_lease(cluster, silent):
+    endpoints = (f"tcp://{silent}", *cluster.endpoints)
+    options = ClientOptions(endpoints=endpoints, connect_timeout=4, timeout=60)
+
+    async def is_lost_in_a_task():
+        async with (
+            AsyncClient(options=options) as client,
+            await AsyncLeaseSession.open(client, 4) as session,
+        ):
+            return session.is_lost
+
+    with ThreadPoolExecutor() as threads, Client(options=options) as client:
+        other = threads.submit(asyncio.run, is_lost_in_a_task())
+        with LeaseSession(client, 4) as session:
+            assert not session.is_lost
+        assert not other.result()

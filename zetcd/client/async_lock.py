@@ -20,7 +20,7 @@ from zetcd.client.async_calls import AsyncCalls
 from zetcd.client.async_clean_up import GracefulTask, clean_up, finish
 from zetcd.client.async_client import AsyncClient
 from zetcd.client.caller import Caller
-from zetcd.client.claims import CLEAN_UP_SECONDS, Claim, Claims, Holding, LeaseClock
+from zetcd.client.claims import CLEAN_UP_SECONDS, Claim, Claims, Holding, LeaseClock, is_stale
 from zetcd.client.log import logger, logging_failure
 from zetcd.client.options import RENEW_RETRY_SECONDS, RENEW_SHARE
 from zetcd.client.recipe import Contender, Ownership
@@ -70,11 +70,13 @@ class AsyncLeaseSession:
         coroutine function, it runs in its own task.
         """
         begun = time.monotonic()
-        if lease_id:
-            renewal = await client.keep_alive_once(lease_id)
-            return cls(client, renewal.id, renewal.ttl, begun + renewal.ttl, on_lost)
-        grant = await client.lease_grant(ttl)
-        return cls(client, grant.id, grant.ttl, begun + grant.ttl, on_lost)
+        lease = await (client.keep_alive_once(lease_id) if lease_id else client.lease_grant(ttl))
+        if is_stale(begun, lease.ttl):
+            with contextlib.suppress(ZetcdError):
+                asked = time.monotonic()
+                await client.keep_alive_once(lease.id)
+                begun = asked
+        return cls(client, lease.id, lease.ttl, begun + lease.ttl, on_lost)
 
     async def __aenter__(self) -> Self:
         return self

@@ -39,6 +39,11 @@ _FORGOTTEN_SECONDS: Final = 30.0
 Mutex = TypeVar("Mutex")
 
 
+def is_stale(begun: float, ttl: int) -> bool:
+    """Return whether a grant took so long, for example to find a member, that only a renewal shows the lease's time."""
+    return time.monotonic() - begun > ttl / 2
+
+
 class LeaseClock:
     """Tracks whether a lease is guaranteed to be alive.
 

@@ -18,12 +18,12 @@ from zetcd.client import recipe
 from zetcd.client.arguments import as_bytes, as_seconds, check_function
 from zetcd.client.caller import Caller
 from zetcd.client.calls import Calls
-from zetcd.client.claims import CLEAN_UP_SECONDS, Claim, Claims, Holding, LeaseClock
+from zetcd.client.claims import CLEAN_UP_SECONDS, Claim, Claims, Holding, LeaseClock, is_stale
 from zetcd.client.clean_up import clean_up
 from zetcd.client.client import Client
 from zetcd.client.forks import wait_in_process
 from zetcd.client.log import logger, logging_failure
-from zetcd.client.options import RENEW_RETRY_SECONDS, RENEW_SHARE
+from zetcd.client.options import RENEW_RETRY_SECONDS, RENEW_SHARE, starting_at
 from zetcd.client.recipe import Contender, Ownership
 from zetcd.common.scalars import LeaseID, Revision
 from zetcd.errors import DeadlineExceeded, InvalidArgument, LeaseNotFound, ZetcdError
@@ -55,7 +55,8 @@ class _SecondClient:
         options = self._first._login_options
         if self._client is None or options is not self._options:
             token = self._first._session._login.token if self._reuses_token else ""
-            client = Client(options=options, timeout=self._timeout, token=token)
+            nearest = starting_at(options, self._first.endpoint)
+            client = Client(options=nearest, timeout=self._timeout, token=token)
             self.close()
             self._client = client
             self._options = options
@@ -94,6 +95,11 @@ class LeaseSession:
             grant = client.lease_grant(ttl)
             self.lease_id = grant.id
             self.ttl = grant.ttl
+        if is_stale(begun, self.ttl):
+            with contextlib.suppress(ZetcdError):
+                asked = time.monotonic()
+                client.keep_alive_once(self.lease_id)
+                begun = asked
         #: Set when the lease expires. Any lock or leadership held through the lease is lost at that point.
         self.lost = threading.Event()
         self._on_lost = on_lost

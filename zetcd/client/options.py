@@ -88,6 +88,12 @@ class ClientOptions:
             raise InvalidArgument(field="endpoints", value=",".join(self.endpoints), limit=limit)
 
 
+def starting_at(options: ClientOptions, endpoint: str) -> ClientOptions:
+    """Return ``options`` with the endpoints rotated, so that ``endpoint`` is tried first if it is one of them."""
+    at = options.endpoints.index(endpoint) if endpoint in options.endpoints else 0
+    return replace(options, endpoints=options.endpoints[at:] + options.endpoints[:at])
+
+
 def is_web(endpoint: str) -> bool:
     """Return whether an endpoint uses the etcd API."""
     return endpoint.partition("://")[0].lower() in WEB_SCHEMES or bool(socket_path_of(endpoint))

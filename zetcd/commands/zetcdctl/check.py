@@ -15,6 +15,7 @@ from zetcd.client import AsyncClient
 from zetcd.commands.zetcdctl.cli import Cli, command, emit
 from zetcd.commands.zetcdctl.exits import CtlError, Exit, bad_arguments
 from zetcd.commands.zetcdctl.groups import CtlGroup
+from zetcd.common.shell_text import shell_word
 from zetcd.errors import ZetcdError
 
 
@@ -85,7 +86,7 @@ def perf(cli: Cli, *, load: str, prefix: str, auto_compact: bool, auto_defrag: b
         raise bad_arguments(f"unknown load option {load}")
     base = prefix.encode("utf-8", "surrogateescape")
     if cli.client.get_prefix(base, limit=1).kvs:
-        message = f"prefix {prefix!r} has keys. Delete with 'del --prefix {prefix}' first"
+        message = f"prefix {prefix!r} has keys. Delete them first: zetcdctl del --prefix -- {shell_word(prefix)}"
         raise CtlError(message, Exit.INVALID_INPUT)
     started = time.monotonic()
     tally = asyncio.run(_put_all(cli, chosen, base))

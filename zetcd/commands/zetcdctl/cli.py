@@ -9,8 +9,9 @@ from __future__ import annotations
 import os
 import socket
 import sys
+import time
 from collections.abc import Callable, Iterator, Sequence
-from contextlib import contextmanager, suppress
+from contextlib import contextmanager
 from dataclasses import dataclass, field, replace
 from typing import Any, Final, cast
 
@@ -19,12 +20,12 @@ import click
 from zetcd.client import Client, ClientOptions
 from zetcd.client.curve import CurveOptions
 from zetcd.client.options import is_web, parse_endpoint, parse_endpoints
-from zetcd.client.ports import diagnose_endpoints
 from zetcd.client.web import TlsOptions, parse_web_address
 from zetcd.commands import flag_parser
 from zetcd.commands.flag_commands import FlagCommand, FlagOption, integer
 from zetcd.commands.flag_parser import CommandLine, first_word
 from zetcd.commands.output import emit as emit  # noqa: PLC0414 - the commands import it from here
+from zetcd.commands.zetcdctl.dialling import dial
 from zetcd.commands.zetcdctl.etcd_defaults import (
     ETCD_ENDPOINT,
     has_only_etcd_port,
@@ -41,7 +42,6 @@ from zetcd.commands.zetcdctl.probing import probed_scheme
 from zetcd.commands.zetcdctl.standard_input import read_input
 from zetcd.common.go_text import parse_int, quote, text_bytes
 from zetcd.common.units import seconds_in
-from zetcd.errors import NotConnected, ZetcdError
 
 #: The context key that stores the arguments after ``--``, for commands that run another program.
 _TRAILING_ARGS: Final = "zetcd.rest"
@@ -134,8 +134,6 @@ _TYPES: Final[dict[str, Callable[[str], object]]] = {
 _SHORT: Final = {"write-out": "-w", "discovery-srv": "-d"}
 #: The default timeout for operations whose duration depends on the store size. Overridden by --command-timeout.
 _LONG_SECONDS: Final = 600.0
-#: The time that a command needs to connect to a healthy endpoint and get its answer.
-_HANDSHAKE_SECONDS: Final = 1.0
 #: The commands that work in etcdctl with ``--command-timeout=0s``, because they ignore that flag.
 _WITHOUT_DEADLINE: Final = frozenset(
     ("check", "elect", "lock", "make-mirror", "role", "txn", "user", "watch")
@@ -164,6 +162,8 @@ class Cli:
     _credentials: tuple[str, str] | None = None
     #: The cached result of probing the endpoints.
     _scheme: str | None = None
+    #: The part of the command timeout that was used before the dialling, such as for probes.
+    spent_seconds: float = 0.0
 
     def check(self) -> None:
         """Reject unsupported flags instead of silently ignoring them.
@@ -222,7 +222,7 @@ class Cli:
                 )
             flags.command_timeout = defaults.command_timeout
         if flags.dial_timeout <= 0:
-            # Endpoints are tried in turn, so a silent one must leave time for the others.
+            # A failover tries the endpoints in turn, so a silent one must leave time for the others.
             share = flags.command_timeout / (flags.endpoints.count(",") + 1)
             flags.dial_timeout = max(share, defaults.dial_timeout)
 
@@ -282,12 +282,14 @@ class Cli:
     def _probed_scheme(self) -> str:
         if self._scheme is None:
             endpoints = ",".join(map(plain_endpoint, self.flags.endpoints.split(",")))
-            self._scheme = probed_scheme(endpoints, self.flags.dial_timeout)
+            with self._spending() as timeout:
+                self._scheme = probed_scheme(endpoints, timeout)
         return self._scheme
 
     def forget_failed_probe(self) -> None:
         """Probe the endpoints again at their next use, unless their protocol is known."""
         self._scheme = self._scheme or None
+        self.spent_seconds = 0.0
 
     @property
     def is_web(self) -> bool:
@@ -363,7 +365,9 @@ class Cli:
             return []
         address = parse_web_address(own)
         try:
-            socket.create_connection((address.host, address.port), self.flags.dial_timeout).close()
+            with self._spending() as timeout:
+                timeout_share = min(timeout, self.flags.command_timeout / 2)
+                socket.create_connection((address.host, address.port), timeout_share).close()
         except OSError:
             sys.stderr.write(f"Note: {own} does not respond, so another member is used\n")
             return others
@@ -374,21 +378,22 @@ class Cli:
         url = dict(self._typed_and_full_endpoints()).get(endpoint, endpoint)
         return self.connect(self.options((parse_endpoint(url),)))
 
-    @staticmethod
-    def connect(options: ClientOptions) -> Client:
+    def connect(self, options: ClientOptions) -> Client:
         """Return a connected client. If the port is wrong, fail immediately instead of waiting for the timeout."""
-        if all(each.startswith("tcp://") for each in options.endpoints):
-            has_keys = bool(options.curve.server_keys_file)
-            reason = diagnose_endpoints(options.endpoints, has_keys=has_keys)
-            if reason:
-                raise NotConnected(reason)
-        client = Client(options=options)
-        # Endpoints are tried in turn. As in etcdctl, dialing must not use up the command's own time.
-        silent_seconds = options.connect_timeout * (len(options.endpoints) // 2)
-        if silent_seconds + _HANDSHAKE_SECONDS > options.timeout and silent_seconds:
-            with suppress(ZetcdError):
-                client.status(timeout=silent_seconds)
-        return client
+        return dial(options, min(options.timeout, self._seconds_left))
+
+    @property
+    def _seconds_left(self) -> float:
+        return max(self.flags.command_timeout - self.spent_seconds, 0.0)
+
+    @contextmanager
+    def _spending(self) -> Iterator[float]:
+        """Yield the timeout for a probe, and count its duration against the command timeout."""
+        begun = time.monotonic()
+        try:
+            yield min(self.flags.dial_timeout, self._seconds_left)
+        finally:
+            self.spent_seconds += time.monotonic() - begun
 
     @property
     def origin(self) -> Origin:

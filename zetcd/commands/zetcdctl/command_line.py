@@ -86,9 +86,9 @@ root: Final = LazyGroup(
 )
 
 
-def run(arguments: list[str]) -> int:
-    """Run zetcdctl with the given arguments and return the exit code."""
-    cli = Cli()
+def run(arguments: list[str], spent_seconds: float = 0.0) -> int:
+    """Run zetcdctl with the given arguments and return the exit code. ``spent_seconds`` count as dialling."""
+    cli = Cli(spent_seconds=spent_seconds)
     try:
         result = root.main(arguments, prog_name="zetcdctl", standalone_mode=False, obj=cli)
     except CtlError as error:

@@ -5,8 +5,8 @@ from __future__ import annotations
 from typing import Final
 
 from zetcd.api.sizes import LargestChildren, size_of
+from zetcd.common.shell_text import shell_quote
 from zetcd.common.units import binary_size_text
-from zetcd.health.top.advice import shell_quote
 from zetcd.health.words import pluralize
 from zetcd.messages.browse import ChildSize
 from zetcd.messages.request_text import printable

@@ -185,12 +185,19 @@ def _query_each(
     cli: Cli, urls: tuple[str, ...], what: str, ask: Callable[[str, Client], T]
 ) -> tuple[list[T], ZetcdError | None]:
     """Query every endpoint, printing failures to stderr. Return the results and the last error, if any."""
+
+    def query(url: str) -> T:
+        with cli.client_of(url) as client:
+            return ask(url, client)
+
+    cli.options()  # Prompt for the password, if needed, before starting any threads.
+    with ThreadPoolExecutor(len(urls)) as threads:
+        answers = [threads.submit(query, url) for url in urls]
     found: list[T] = []
     last_error: ZetcdError | None = None
-    for url in urls:
+    for url, answer in zip(urls, answers, strict=True):
         try:
-            with cli.client_of(url) as client:
-                found.append(ask(url, client))
+            found.append(answer.result())
         except ZetcdError as error:
             last_error = error
             sys.stderr.write(f"Failed to get the {what} of endpoint {url} ({error})\n")

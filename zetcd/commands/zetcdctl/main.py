@@ -8,6 +8,7 @@ from __future__ import annotations
 import gc
 import os
 import sys
+import time
 from importlib import import_module
 
 from zetcd.commands.output import prepare_streams
@@ -34,8 +35,10 @@ def main() -> None:
     # Objects created during import live until the process exits, so garbage collection would be a waste of time here.
     gc.disable()
     prepare_streams()
+    begun = time.monotonic()
     code = quick_get(arguments, os.environ)
     if code is None:
+        spent_seconds = time.monotonic() - begun
         from zetcd.commands.zetcdctl.secrecy import hide_secrets  # noqa: PLC0415 - see the module
 
         hide_secrets(arguments)
@@ -43,7 +46,7 @@ def main() -> None:
 
         gc.freeze()
         gc.enable()
-        code = run(arguments)
+        code = run(arguments, spent_seconds)
     else:
         gc.freeze()  # The interpreter collects garbage at exit, even if collection is disabled.
     sys.exit(code)

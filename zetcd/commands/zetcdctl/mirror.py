@@ -2,20 +2,26 @@
 
 from __future__ import annotations
 
+import math
 import time
-from collections.abc import Iterable, Iterator
+from collections.abc import Callable, Iterable, Iterator
+from contextlib import closing, suppress
 from dataclasses import dataclass, field
 from itertools import groupby
 from typing import Final, TypedDict, Unpack
 
 import click
+from msgspec.structs import replace
 
 from zetcd.client import Client
 from zetcd.client.requests import delete, prefix_range, put, watch_request
 from zetcd.commands.zetcdctl.cli import Cli, Flags, command, emit, number, raw_bytes
-from zetcd.commands.zetcdctl.exits import bad_arguments
-from zetcd.common.scalars import Revision
-from zetcd.messages.kv import DeleteRangeRequest, Event, EventType, PutRequest
+from zetcd.commands.zetcdctl.exits import Exit, bad_arguments, warn
+from zetcd.commands.zetcdctl.signals import Stopped, stoppable
+from zetcd.commands.zetcdctl.twin_leases import TwinLeases
+from zetcd.common.scalars import LeaseID, Revision
+from zetcd.errors import LeaseNotFound
+from zetcd.messages.kv import DeleteRangeRequest, Event, EventType, KeyValue, PutRequest
 
 #: The number of keys to read per request.
 _PAGE_KEYS: Final = 1_000
@@ -35,6 +41,7 @@ class MirrorFlags(TypedDict):
     dest_prefix: bytes
     no_dest_prefix: bool
     rev: int
+    no_leases: bool
     max_txn_ops: int
     dest_cert: str
     dest_key: str
@@ -53,53 +60,101 @@ class Mirror:
     prefix: bytes
     new_prefix: bytes
     operations_max: int
+    #: None if keys are copied without their leases.
+    twins: TwinLeases | None
     copied: int = 0
+    #: The keys in the destination that are attached to a twin.
+    leased: set[bytes] = field(default_factory=set)
     _report_at: float = field(default_factory=lambda: time.monotonic() + _REPORT_SECONDS)
 
-    def copy_keys(self) -> Revision:
+    def copy_keys(self, is_wanted: Callable[[KeyValue], bool] = lambda _: True) -> Revision:
         """Copy the existing keys and return the revision at which they were read."""
         key, range_end = prefix_range(self.prefix)
         revision, has_more = 0, True
         while has_more:
             page = self.source.get(key, range_end=range_end, revision=revision, limit=_PAGE_KEYS)
             revision = revision or page.header.revision
-            changes = (put(self._renamed(each.key), each.value) for each in page.kvs)
+            changes = map(self._put, filter(is_wanted, page.kvs))
             for batch in batches(changes, self.operations_max, _BATCH_BYTES):
                 self._write(batch)
+            self._tend()
             has_more = page.more
             if has_more:
                 key = page.kvs[-1].key + b"\0"
         return revision
 
+    def copy_leased_keys(self, before: Revision, leases: set[LeaseID] | None = None) -> None:
+        """Copy the keys of ``leases``, or of all leases, again. The watch brings the changes since ``before``."""
+
+        def is_wanted(each: KeyValue) -> bool:
+            is_leased = each.lease != 0 if leases is None else each.lease in leases
+            return is_leased and each.mod_revision < before
+
+        if self.twins is not None:
+            self.copy_keys(is_wanted)
+
     def follow(self, start: Revision) -> None:
         """Mirror changes one revision at a time, beginning at ``start``, until an error occurs."""
         key, range_end = prefix_range(self.prefix)
         request = watch_request(key, range_end=range_end, start_revision=start)
+        twins = self.twins
         with self.source.open_watch(request) as watch:
             while True:
-                response = watch.next(max(0.0, self._report_at - time.monotonic()))
-                self._report_when_due()
+                if twins and twins.lapsed:
+                    lapsed, twins.lapsed = twins.lapsed, set()
+                    self.copy_leased_keys(start, lapsed)
+                wake_at = min(self._report_at, twins.due_at if twins else math.inf)
+                response = watch.next(max(0.0, wake_at - time.monotonic()))
+                self._tend()
                 events = response.events if response else ()
-                for _, together in groupby(events, lambda event: event.kv.mod_revision):
+                for revision, together in groupby(events, lambda event: event.kv.mod_revision):
                     for batch in batches(map(self._change, together), self.operations_max):
                         self._write(batch)
+                    start = revision + 1
 
     def _change(self, event: Event) -> Change:
-        key = self._renamed(event.kv.key)
-        return delete(key) if event.type is EventType.DELETE else put(key, event.kv.value)
+        is_deleted = event.type is EventType.DELETE
+        return delete(self._renamed(event.kv.key)) if is_deleted else self._put(event.kv)
+
+    def _put(self, pair: KeyValue) -> PutRequest:
+        """Return the write for a key, which still names the lease in the source."""
+        return put(self._renamed(pair.key), pair.value, lease=pair.lease if self.twins else 0)
 
     def _renamed(self, key: bytes) -> bytes:
         return self.new_prefix + key[len(self.prefix) :]
 
     def _write(self, batch: list[Change]) -> None:
-        self.target.txn().then(*batch).commit()
+        leases = set(map(_lease_of, batch)) - {0}
+        try:
+            self._commit(batch, leases)
+        except LeaseNotFound:
+            assert self.twins is not None
+            self.twins.renew(leases)
+            self._commit(batch, leases)
+        for each in batch:
+            (self.leased.add if _lease_of(each) else self.leased.discard)(each.key)
         self.copied += len(batch)
+        self._tend()
+
+    def _commit(self, batch: list[Change], leases: set[LeaseID]) -> None:
+        if self.twins and leases:
+            ids = self.twins.of(leases)
+            batch = [replace(x, lease=ids[_lease_of(x)]) if _lease_of(x) else x for x in batch]
+        self.target.txn().then(*batch).commit()
+
+    def _tend(self) -> None:
+        if self.twins:
+            self.twins.renew_when_due()
         self._report_when_due()
 
     def _report_when_due(self) -> None:
         if time.monotonic() >= self._report_at:
             self._report_at = time.monotonic() + _REPORT_SECONDS
             emit(b"%d\n" % self.copied)
+
+
+def _lease_of(change: Change) -> LeaseID:
+    return change.lease if isinstance(change, PutRequest) else 0
 
 
 def batches(
@@ -137,8 +192,9 @@ def batches(
     "--rev",
     type=number,
     default=0,
-    help="start mirroring at this revision, without copying the existing keys first",
+    help="start mirroring at this revision, and copy only the leased keys first",
 )
+@click.option("--no-leases", is_flag=True, help="copy leased keys as permanent keys")
 @click.option(
     "--max-txn-ops", type=number, default=128, help="maximum number of operations per transaction"
 )
@@ -157,12 +213,13 @@ def batches(
 )
 @click.option("--dest-password", default="", help="password for --dest-user")
 @click.pass_obj
-def make_mirror(cli: Cli, destination: tuple[str, ...], **flags: Unpack[MirrorFlags]) -> None:
+def make_mirror(cli: Cli, destination: tuple[str, ...], **flags: Unpack[MirrorFlags]) -> int:
     """Mirror keys to the cluster at DESTINATION.
 
     The command copies all existing keys, and then continues to copy changes until interrupted.
 
-    Leases, revisions and users are not copied.
+    Each lease gets a twin in the destination, which the command renews. Leased keys therefore expire there after it
+    stops. Revisions and users are not copied.
     """
     cli.check()
     if len(destination) != 1:
@@ -176,15 +233,28 @@ def make_mirror(cli: Cli, destination: tuple[str, ...], **flags: Unpack[MirrorFl
     prefix = flags["prefix"]
     kept = b"" if flags["no_dest_prefix"] else prefix
     target = Cli(_flags_of_target(cli.flags, destination[0], flags), {"endpoints"}, profile={})
+    with closing(target), suppress(Stopped), stoppable():
+        twins = None if flags["no_leases"] else TwinLeases(cli.client, target.client)
+        new_prefix = flags["dest_prefix"] or kept
+        mirror = Mirror(cli.client, target.client, prefix, new_prefix, flags["max_txn_ops"], twins)
+        _run(mirror, flags["rev"])
+    return Exit.INTERRUPTED
+
+
+def _run(mirror: Mirror, start: Revision) -> None:
     try:
-        mirror = Mirror(
-            cli.client, target.client, prefix, flags["dest_prefix"] or kept, flags["max_txn_ops"]
-        )
-        # Like etcdctl, copy the existing keys first unless --rev is greater than 1.
-        start = flags["rev"] if flags["rev"] > 1 else mirror.copy_keys() + 1
+        # Like etcdctl, copy all existing keys first unless --rev is greater than 1.
+        if start > 1:
+            mirror.copy_leased_keys(start)
+        else:
+            start = mirror.copy_keys() + 1
         mirror.follow(start)
     finally:
-        target.close()
+        if mirror.leased:
+            warn(
+                f"leased keys that will now expire in the destination: {len(mirror.leased)}. "
+                "To make them permanent, mirror again with --no-leases, and without --rev."
+            )
 
 
 def _flags_of_target(own: Flags, endpoint: str, flags: MirrorFlags) -> Flags:

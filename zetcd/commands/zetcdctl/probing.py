@@ -37,6 +37,7 @@ def probed_scheme(endpoints: str, timeout: float) -> str:
 
 def _services(addresses: list[tuple[str, int]], deadline: float) -> list[PortService]:
     """Probe all addresses at once, repeating until one answers or the deadline passes, and return the answers."""
+    grace = min(_GRACE_SECONDS, (deadline - time.monotonic()) / 2)
     answers: SimpleQueue[tuple[tuple[str, int], PortService]] = SimpleQueue()
     is_done = threading.Event()
 
@@ -58,6 +59,6 @@ def _services(addresses: list[tuple[str, int]], deadline: float) -> list[PortSer
             unreported.discard(address)
             if service is not PortService.UNKNOWN:
                 found.append(service)
-                deadline = min(deadline, time.monotonic() + _GRACE_SECONDS)
+                deadline = min(deadline, time.monotonic() + grace)
     is_done.set()
     return found

@@ -33,6 +33,7 @@ from zetcd.commands.zetcdctl.printer import (
     status_rows,
 )
 from zetcd.common.go_text import duration_text, quote
+from zetcd.common.shell_text import shell_word
 from zetcd.messages.auth import (
     AuthStatusResponse,
     Permission,
@@ -300,6 +301,9 @@ _WRITERS: Final = cast(
 
 # --- startup settings for a new member: etcd variables and zetcd configuration --------------------
 
+#: The characters that a shell expands within double quotes.
+_EXPANDED: Final = frozenset("$`!")
+
 
 def settings(added: MemberAdded) -> dict[str, str | list[str]]:
     """Return the new member's settings, keyed by their zetcd configuration names.
@@ -334,16 +338,16 @@ def lines(added: MemberAdded) -> Iterator[str]:
     member with.
     """
     chosen = settings(added)
-    yield f"ETCD_NAME={quote(added.name)}"
-    yield f"ETCD_INITIAL_CLUSTER={quote(added.initial_cluster())}"
-    yield f"ETCD_INITIAL_ADVERTISE_PEER_URLS={quote(added.peer_urls)}"
+    yield f"ETCD_NAME={_variable(added.name)}"
+    yield f"ETCD_INITIAL_CLUSTER={_variable(added.initial_cluster())}"
+    yield f"ETCD_INITIAL_ADVERTISE_PEER_URLS={_variable(added.peer_urls)}"
     yield 'ETCD_INITIAL_CLUSTER_STATE="existing"'
     if is_named_etcdctl() and not added.is_replacement:
         return  # A script for etcdctl may export everything, and has its own listen URLs.
     has_guesses = not (added.is_replacement and added.is_human_readable)
     if has_guesses:
         for name in _GUESSED_VARIABLES:
-            yield f"ETCD_{name.upper().replace('-', '_')}={quote(','.join(chosen[name]))}"
+            yield f"ETCD_{name.upper().replace('-', '_')}={_variable(','.join(chosen[name]))}"
     yield ""
     if has_guesses:
         yield "# Check the listen URLs and client URLs before use. They were guessed from the peer URLs."
@@ -352,9 +356,25 @@ def lines(added: MemberAdded) -> Iterator[str]:
     for name, value in chosen.items():
         if added.is_replacement and name in _GUESSED:
             continue
-        shown = quote(value) if isinstance(value, str) else f"[{', '.join(map(quote, value))}]"
+        shown = _toml(value) if isinstance(value, str) else f"[{', '.join(map(_toml, value))}]"
         yield f"{mark}{name} = {shown}"
     yield from _missing_settings(added, chosen)
+
+
+def _variable(text: str) -> str:
+    """Quote a variable's value as etcdctl does, unless a shell would then expand or change it."""
+    return quote(text) if text.isprintable() and _EXPANDED.isdisjoint(text) else shell_word(text)
+
+
+def _toml(text: str) -> str:
+    """Quote a setting's value, so that it is also harmless if the whole output is pasted into a shell."""
+    escaped = (
+        each
+        if each.isprintable() and each not in {*_EXPANDED, '"', "\\"}
+        else f"\\U{ord(each):08x}"
+        for each in text
+    )
+    return f'"{"".join(escaped)}"'
 
 
 def _missing_settings(added: MemberAdded, chosen: dict[str, str | list[str]]) -> Iterator[str]:

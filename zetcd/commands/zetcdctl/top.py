@@ -18,10 +18,11 @@ from msgspec.structs import replace
 from zetcd.client import Client
 from zetcd.commands.zetcdctl.cli import Cli, command, emit, environment
 from zetcd.commands.zetcdctl.printer import unsupported
+from zetcd.common.shell_text import shell_quote
 from zetcd.common.units import binary_size_text
 from zetcd.errors import Code, NotCapable, UnknownMessage, ZetcdError
 from zetcd.health.top import ROWS_MAX, Row, Top, from_json
-from zetcd.health.top.advice import format_prefix, shell_quote
+from zetcd.health.top.advice import format_prefix
 from zetcd.health.verdict import Step
 from zetcd.health.verdict.text import table
 from zetcd.messages.request_text import printable

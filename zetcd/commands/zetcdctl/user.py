@@ -5,7 +5,7 @@ from __future__ import annotations
 import click
 
 from zetcd.commands.zetcdctl.cli import Cli, command, emit
-from zetcd.commands.zetcdctl.exits import bad_arguments
+from zetcd.commands.zetcdctl.exits import CtlError, bad_arguments
 from zetcd.commands.zetcdctl.groups import CtlGroup
 from zetcd.commands.zetcdctl.password import read_new_password
 from zetcd.commands.zetcdctl.printer import AuthChanged, UserRoles
@@ -141,10 +141,9 @@ def passwd(cli: Cli, arguments: tuple[str, ...], *, interactive: bool) -> None:
     response = cli.client.call(request, UserChangePasswordResponse)
     cli.show(AuthChanged(b"Password updated", response.header))
     if _is_rejected(cli, name, password):
-        click.echo(
-            f"Warning: {name} cannot log in with this password. A user that was created without a password can only "
-            "use a certificate. Create another user, for example with zetcd grant NAME --admin.",
-            err=True,
+        raise CtlError(
+            f"{name} cannot log in with this password. A user that was created without a password can only "
+            "use a certificate. Create another user, for example with zetcd grant NAME --admin."
         )
 
 

@@ -15,6 +15,7 @@ from collections.abc import Iterable, Mapping, Sequence
 from typing import Final, NamedTuple
 
 from zetcd.common.scalars import NodeID
+from zetcd.common.shell_text import shell_word
 from zetcd.common.version import API_VERSION, minor_of
 from zetcd.config.membership_id import member_id_of
 from zetcd.config.urls import PEER_SCHEMES, HostPort, parse_url
@@ -111,14 +112,16 @@ def is_own_cluster(response: MembersResponse, cluster_id: int, token: str) -> bo
 
 def _add_instructions(response: MembersResponse, joining: JoinConfig) -> str:
     """Return instructions for registering a node whose peer URLs are unknown to the cluster."""
-    urls = ",".join(sorted(joining.peer_urls))
+    urls = shell_word(",".join(sorted(joining.peer_urls)))
     namesake = next((each for each in response.members if each.name == joining.name), None)
     if namesake is not None:
         return (
             f"Member {namesake.id:x} has the same name as this node. If they are the same member, run: zetcdctl "
             f"member update {namesake.id:x} --peer-urls={urls}"
         )
-    return f"Add this node first: zetcdctl member add {joining.name} --peer-urls={urls}"
+    name, flag = shell_word(joining.name), f"--peer-urls={urls}"
+    arguments = f"{flag} -- {name}" if joining.name.startswith("-") else f"{name} {flag}"
+    return f"Add this node first: zetcdctl member add {arguments}"
 
 
 def _difference(members: Sequence[Member], joining: JoinConfig, addresses: Addresses) -> str:

@@ -7,12 +7,12 @@ the prefix that it uses most. The advice warns if the limit would also affect ot
 from __future__ import annotations
 
 import math
-import shlex
 from collections.abc import Sequence
 from typing import Final
 
 from msgspec.structs import replace
 
+from zetcd.common.shell_text import shell_quote
 from zetcd.health.top.flows import load_of, parent_of, sum_by_key, total_of
 from zetcd.health.top.write_history import latest_writes
 from zetcd.health.verdict import Step
@@ -316,19 +316,3 @@ def _command(limit: Limit) -> str:
 def _flag_value(name: str, number: int) -> str:
     is_size = name in ("write_rate", "stored_bytes", "response_bytes")
     return f"{number // 1024}KiB" if is_size and not number % 1024 else str(number)
-
-
-def shell_quote(name: bytes) -> str:
-    r"""Quote bytes for a POSIX shell, using only printable ASCII.
-
-    >>> print(shell_quote(b"/a b/"), shell_quote(b"a\xff"))
-    '/a b/' "$(printf 'a\377')"
-    """
-    text = name.decode("latin-1")
-    if text.isascii() and text.isprintable():
-        return shlex.quote(text)
-    escaped = (
-        each if each.isascii() and (each.isalnum() or each == "/") else f"\\{ord(each):03o}"
-        for each in text
-    )
-    return f"\"$(printf '{''.join(escaped)}')\""

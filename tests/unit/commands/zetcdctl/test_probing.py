@@ -27,7 +27,11 @@ def tls(connection):
 
 def cli_of(*numbers, profile=None, dial_timeout=30, **flags):
     flags["endpoints"] = ",".join(f"{HOST}:{each}" for each in numbers)
-    return Cli(Flags(dial_timeout=dial_timeout, **flags), set(flags), profile=profile or {})
+    return Cli(
+        Flags(dial_timeout=dial_timeout, command_timeout=3600, **flags),
+        set(flags),
+        profile=profile or {},
+    )
 
 
 def scheme_of(*numbers, **flags):
@@ -73,7 +77,15 @@ def test_the_profile_of_a_member_is_used_for_a_tls_port():
 def test_a_new_password_is_not_sent_over_a_probed_http_port(capsys):
     with stream(web) as clear:
         assert run(
-            ["--endpoints", f"{HOST}:{clear}", "--dial-timeout=30s", "user", "add", "ada:secret"]
+            [
+                "--endpoints",
+                f"{HOST}:{clear}",
+                "--dial-timeout=30s",
+                "--command-timeout=30s",
+                "user",
+                "add",
+                "ada:secret",
+            ]
         )
     assert f"http://{HOST}:{clear} (unencrypted)" in capsys.readouterr().err
 

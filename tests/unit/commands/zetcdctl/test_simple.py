@@ -4,6 +4,8 @@ from __future__ import annotations
 
 import re
 import shlex
+import subprocess
+import tomllib
 from pathlib import Path
 
 import pytest
@@ -116,3 +118,15 @@ def test_programs_get_all_variables_of_a_replacement_and_guesses_are_marked() ->
     replacement = new._replace(is_replacement=True)
     assert pasted_environment(replacement) == pasted_environment(new)
     assert all("were guessed" in "".join(added_lines(each)) for each in (new, replacement))
+
+
+@pytest.mark.parametrize("name", ["$(touch ran)", "`touch ran`", "a'\"\\!b", "a\ntouch ran", "é"])
+def test_a_name_stays_text_in_a_shell_and_in_the_file(name, tmp_path):
+    usual = added("http://n1:2380", "http://n2:2380")
+    lines = added_lines(
+        MemberAdded(name, usual.peer_urls, 7, usual.response, is_human_readable=True)
+    )
+    script = "\n".join([*lines[1:], 'printf %s "$ETCD_NAME"']).encode()
+    done = subprocess.run(["sh"], input=script, cwd=tmp_path, capture_output=True, check=True)
+    assert (done.stdout.decode(), list(tmp_path.iterdir())) == (name, [])
+    assert tomllib.loads(next(x for x in lines if x.startswith("name = "))) == {"name": name}

@@ -115,6 +115,16 @@ def test_a_node_that_knows_only_whom_to_ask_needs_nobody_elses_urls() -> None:
         identify([answer(OLD, member)], joining)
 
 
+@pytest.mark.parametrize(
+    ("name", "arguments"),
+    [("$(id)", "'$(id)' --peer-urls='tcp://[::1]:2'"), ("-w", "--peer-urls='tcp://[::1]:2' -- -w")],
+)
+def test_the_advice_keeps_a_name_as_text(name: str, arguments: str) -> None:
+    with pytest.raises(CannotJoin) as caught:
+        identify([answer(OLD)], JoinConfig(name, ("tcp://[::1]:2",), ("tcp://h:1",)))
+    assert caught.value.detail.endswith(f"member add {arguments}")
+
+
 def test_a_member_with_the_nodes_name_may_be_the_node() -> None:
     joining = JoinConfig("a", ("http://b.test:2380",), ("tcp://h:1",))
     with pytest.raises(

@@ -8,8 +8,8 @@ import pytest
 
 from tests.wording import mentions
 from zetcd.commands.zetcdctl.top import top_text
+from zetcd.common.shell_text import shell_quote
 from zetcd.health.top import top_of
-from zetcd.health.top.advice import shell_quote
 from zetcd.health.top.flows import merge_flows
 from zetcd.health.top.write_history import WriteHistory
 from zetcd.messages.limits import Limit

@@ -1,0 +1,49 @@
+"""Checks zetcdctl's exit codes and jobs while members are down."""
+
+from __future__ import annotations
+
+import pytest
+
+from tests.integration.zetcdctl import Control
+from tests.waiting import wait_until
+from zetcd import testing
+from zetcd.commands.zetcdctl.main import run
+
+pytestmark = pytest.mark.integration
+
+NEED_A_QUORUM = """
+put k v; put k v --ttl=5; get k; del k; compaction 1; lock l true; elect e v; elect e --listen
+lease grant 5; lease revoke 1; lease timetolive 1; lease list; lease keep-alive --once 1
+member add m --peer-urls=http://127.0.0.1:1; member remove 1; member promote 1; move-leader 1
+endpoint health; status --check; alarm disarm; auth enable; auth disable; downgrade cancel
+user add u:p; user delete u; user list; role add r; role list; limit list; children /; history k
+"""
+
+
+@pytest.fixture(scope="module")
+def cluster():
+    with testing.Cluster(3) as cluster:
+        yield cluster
+
+
+def test_a_job_outlasts_its_member_and_the_leader(cluster, tmp_path):
+    """The TTL is long only because a busy machine restarts a member slowly."""
+    leader = cluster.leader()
+    script = f"echo started; until [ -e {tmp_path}/done ]; do sleep 0.1; done"
+    arguments = ("lock", "job", "--ttl=1h", "--command-timeout=1m", "--", "sh", "-c", script)
+    with Control([leader.endpoint]).started(*arguments) as holder:
+        holder.lines(1)
+        cluster.kill(leader)
+        (tmp_path / "done").touch()
+        cluster.restart(leader)
+        assert holder.wait() == 0
+
+
+def test_no_command_reports_success_without_a_quorum(cluster):
+    survivor, *others = cluster.members
+    for each in others:
+        cluster.kill(each)
+    flags = ["--endpoints", survivor.endpoint, "--command-timeout=0.2s"]
+    wait_until(lambda: run([*flags, "get", "k"]))
+    commands = NEED_A_QUORUM.strip().replace("\n", "; ").split("; ")
+    assert [each for each in commands if not run([*flags, *each.split()])] == []

@@ -1,0 +1,112 @@
+"""Dials endpoints side by side, within the time that a command has."""
+
+from __future__ import annotations
+
+import threading
+import time
+from contextlib import suppress
+from queue import Empty, SimpleQueue
+from typing import Final
+
+from zetcd.client import Client, ClientOptions
+from zetcd.client.call import Call
+from zetcd.client.connection import SessionState
+from zetcd.client.options import starting_at
+from zetcd.client.ports import diagnose_endpoints
+from zetcd.errors import Canceled, NotConnected
+from zetcd.messages.cluster import StatusRequest
+
+#: How long an endpoint is dialled before the next one is dialled too, so that a nearby first endpoint is preferred.
+_HEAD_START_SECONDS: Final = 0.25
+#: The time that a call gets after the dialling has used up the timeout, so that it can report the reason.
+_CALL_SECONDS_MIN: Final = 0.05
+
+
+class _Dialler(Client):
+    """A client that can connect before its first call, which then gets only the time that is left."""
+
+    seconds_left: float | None = None
+    has_answer = False
+
+    def dial(self, deadline: float) -> None:
+        """Wait until a member answers, all endpoints reject this client, or the deadline passes."""
+        session = self._session
+
+        def has_answer() -> bool:
+            return bool(session.welcome or session._login.unanswered_at)
+
+        # A session connects for the sake of a call, and goes on if that call is withdrawn.
+        call = Call(StatusRequest(), float("inf"))
+        with self._locked():
+            self._check_open()
+            session.submit(call, self._now())
+            session.cancel(call, self._now())
+            self._flush()
+        self._wait_for(lambda: has_answer() or session.state is SessionState.IDLE, deadline)
+        self.has_answer = has_answer()
+
+    def _deadline(self, timeout: float | None) -> float:
+        left, self.seconds_left = self.seconds_left, None
+        return super()._deadline(left if timeout is None else timeout)
+
+
+def dial(options: ClientOptions, seconds: float) -> Client:
+    """Return a client of the first endpoint to answer. Dialling and the client's first call share ``seconds``.
+
+    If none answers, that call reports why.
+
+    Raises:
+        NotConnected: none of the ports serves the native protocol.
+    """
+    deadline = time.monotonic() + seconds
+    diallers = [_Dialler(options=options)]
+    chosen = None
+    try:
+        chosen = _race(diallers, options, deadline)
+    finally:
+        for each in diallers:
+            if each is not chosen:
+                threading.Thread(target=each.close).start()  # Closing waits for unsent frames.
+    chosen.seconds_left = max(deadline - time.monotonic(), _CALL_SECONDS_MIN)
+    return chosen
+
+
+def _race(diallers: list[_Dialler], options: ClientOptions, deadline: float) -> _Dialler:
+    """Add a dialler for one endpoint after another, until one has an answer or the cause of the silence is known."""
+    ended: SimpleQueue[_Dialler | str] = SimpleQueue()
+
+    def run(dialler: _Dialler) -> None:
+        with suppress(Canceled):
+            dialler.dial(deadline)
+            if dialler.has_answer or time.monotonic() >= deadline:
+                ended.put(dialler)
+            else:
+                ended.put(_diagnosis(options) or dialler)
+
+    def diagnose() -> None:
+        if reason := _diagnosis(options):
+            ended.put(reason)
+
+    def outcome(seconds: float) -> _Dialler | None:
+        with suppress(Empty):
+            found = ended.get(timeout=max(seconds, 0))
+            if isinstance(found, str):
+                raise NotConnected(found)
+            return found if found.has_answer else diallers[0]
+        return None
+
+    share = (deadline - time.monotonic()) / (2 * len(options.endpoints))
+    for position, endpoint in enumerate(options.endpoints):
+        if position:
+            diallers.append(_Dialler(options=starting_at(options, endpoint)))
+        threading.Thread(target=run, args=(diallers[-1],), daemon=True).start()
+        if found := outcome(min(_HEAD_START_SECONDS, share)):
+            return found
+    threading.Thread(target=diagnose, daemon=True).start()
+    return outcome(deadline - time.monotonic()) or diallers[0]
+
+
+def _diagnosis(options: ClientOptions) -> str:
+    if not all(each.startswith("tcp://") for each in options.endpoints):
+        return ""
+    return diagnose_endpoints(options.endpoints, has_keys=bool(options.curve.server_keys_file))
