@@ -7,6 +7,7 @@ import pytest
 from tests.integration.zetcdctl import Control
 from tests.waiting import wait_until
 from zetcd import testing
+from zetcd.client import Client
 from zetcd.commands.zetcdctl.main import run
 
 pytestmark = pytest.mark.integration
@@ -26,7 +27,7 @@ def cluster():
         yield cluster
 
 
-def test_a_job_outlasts_its_member_and_the_leader(cluster, tmp_path):
+def test_a_job_succeeds_although_its_only_member_and_leader_is_killed(cluster, tmp_path):
     """The TTL is long only because a busy machine restarts a member slowly."""
     leader = cluster.leader()
     script = f"echo started; until [ -e {tmp_path}/done ]; do sleep 0.1; done"
@@ -44,6 +45,7 @@ def test_no_command_reports_success_without_a_quorum(cluster):
     for each in others:
         cluster.kill(each)
     flags = ["--endpoints", survivor.endpoint, "--command-timeout=0.2s"]
-    wait_until(lambda: run([*flags, "get", "k"]))
+    with Client(survivor.endpoint, timeout=60) as client:
+        wait_until(lambda: not client.status().leader)
     commands = NEED_A_QUORUM.strip().replace("\n", "; ").split("; ")
     assert [each for each in commands if not run([*flags, *each.split()])] == []

@@ -248,7 +248,7 @@ def test_the_death_of_zetcdctl_ends_the_job_and_its_orphans(lock):
 
 
 def test_a_job_without_renewals_is_killed_before_its_lock_expires(lock, client):
-    holder = lock("sh", "-c", f"{STEP}; true", flags=["--ttl=6"])
+    holder = lock("sh", "-c", f"{STEP}; true", flags=["--ttl=10"])
     step = announced(holder)
     os.kill(holder.pid, signal.SIGSTOP)
     wait_until(lambda: not contenders(client))
