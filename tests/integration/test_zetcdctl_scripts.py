@@ -385,3 +385,9 @@ def test_the_search_for_a_member_does_not_count_against_a_lease(cluster, silent)
         with LeaseSession(client, 4) as session:
             assert not session.is_lost
         assert not other.result()
+
+
+def test_the_advice_of_check_perf_keeps_the_prefix_as_text(cluster, client):
+    client.put("job/$(id)", "")
+    done = Control(cluster.endpoints).run("check", "perf", "--prefix=job/$(id)")
+    assert done.stderr.endswith(" del --prefix -- 'job/$(id)'\n")
