@@ -82,6 +82,11 @@ func (d *dialer) failed(err error, moves bool) {
 	}
 }
 
+// choose makes a member the next one, without a backoff, once the end of the current session is recorded by failed.
+func (d *dialer) choose(member int) {
+	d.position, d.failures = member-1, -1
+}
+
 func (d *dialer) forgetRefusals() {
 	for i := range d.members {
 		d.members[i].refusal = nil

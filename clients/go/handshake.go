@@ -10,14 +10,14 @@ import (
 	"zetcd/internal/zmtp"
 )
 
-// open establishes a session with a member and logs in if necessary.
-func (c *Client) open(member int, token string) (*session, error) {
+// reach connects to a member and returns its WELCOME.
+func (c *Client) reach(member int, token string) (*zmtp.Conn, *welcome, error) {
 	ctx, cancel := context.WithTimeout(c.life, c.config.ConnectTimeout)
 	defer cancel()
 	address := c.config.Endpoints[member]
 	peer, err := c.dial(ctx, address)
 	if err != nil {
-		return nil, c.notWelcome(address, err)
+		return nil, nil, c.notWelcome(address, err)
 	}
 	stop := context.AfterFunc(ctx, func() { _ = peer.Close() })
 	limits, err := c.greet(peer, token)
@@ -26,7 +26,16 @@ func (c *Client) open(member int, token string) (*session, error) {
 	}
 	if err != nil {
 		_ = peer.Close()
-		return nil, c.notWelcome(address, err)
+		return nil, nil, c.notWelcome(address, err)
+	}
+	return peer, limits, nil
+}
+
+// open establishes a session with a member and logs in if necessary.
+func (c *Client) open(member int, token string) (*session, error) {
+	peer, limits, err := c.reach(member, token)
+	if err != nil {
+		return nil, err
 	}
 	s := c.newSession(member, peer, limits)
 	c.mu.Lock()
@@ -40,7 +49,7 @@ func (c *Client) open(member int, token string) (*session, error) {
 			if !CanRetry(err) && !MayHaveHappened(err) {
 				return nil, &loginError{err}
 			}
-			return nil, failure(ErrNotConnected, codeUnavailable, RetrySafe, address, err.Error())
+			return nil, failure(ErrNotConnected, codeUnavailable, RetrySafe, c.config.Endpoints[member], err.Error())
 		}
 	}
 	return s, nil
@@ -102,7 +111,8 @@ func (c *Client) notWelcome(address string, err error) error {
 // greet sends HELLO and returns the member's WELCOME.
 func (c *Client) greet(peer *zmtp.Conn, token string) (*welcome, error) {
 	hello := clientHello{
-		Minors: []int64{0}, Features: []string{featureFence}, Client: c.config.Name + "/" + version(), Token: token,
+		Minors: []int64{0}, Features: []string{featureFence, featureRedirect},
+		Client: c.config.Name + "/" + version(), Token: token,
 	}
 	head := frameHeader{kind: frameHello}.appendTo(nil)
 	if err := peer.Write(zmtp.AppendMessage(nil, head, appendMessage(nil, &hello))); err != nil {

@@ -208,8 +208,8 @@ func WithProgress() WatchOption {
 }
 
 // WithRequireLeader makes the watch fail with [ErrNoLeader] if its member has been without a leader for some time.
-// The next watch then starts on a different member. Without this option, the watch simply receives no events while
-// there is no leader.
+// The next watch then starts on a different member. Without this option, the watch moves to a member that has a
+// leader, or waits if none has.
 func WithRequireLeader() WatchOption {
 	return watchOption(func(r *watchCreateRequest) { r.NeedLeader = true })
 }

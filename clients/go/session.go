@@ -61,6 +61,7 @@ type session struct {
 	// learnerRefusal is set if the member is a learner. The client sends no more requests to a learner, and disconnects
 	// once all in-flight writes have received a response.
 	learnerRefusal *Error
+	isSearching    bool
 
 	pulse pulse
 	// loginID is the id of the latest login request. Requests with lower ids were sent with an older token.
@@ -283,6 +284,10 @@ func (s *session) receive(frame []byte) error {
 		s.appendFrame(frameHeader{kind: framePong, requestID: header.requestID}, nil)
 	case framePong:
 		s.pulse.answered(header.requestID)
+	case frameRedirect:
+		if header.requestID == 0 {
+			s.startSearch()
+		}
 	case frameGoaway:
 		return s.receiveGoaway(body)
 	}

@@ -1,0 +1,51 @@
+package zetcd
+
+import "slices"
+
+const (
+	// featureRedirect asks the member to send REDIRECT while it lacks a leader for longer than an election.
+	featureRedirect = "redirect"
+	// featureLeaderless is listed in the WELCOME of a member that has no leader.
+	featureLeaderless = "leaderless"
+)
+
+// startSearch handles REDIRECT (protocol section 15.2).
+func (s *session) startSearch() {
+	if !s.isSearching {
+		s.isSearching = true
+		s.client.workers.Go(s.search)
+	}
+}
+
+// search moves the client to another member that has a leader, unless a write is in flight.
+func (s *session) search() {
+	better, isFound := s.findLeader()
+	c := s.client
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	s.isSearching = false
+	if isFound && s.err == nil && s.mutations == 0 {
+		c.dialer.choose(better)
+		s.leave(s.lost("it has no leader"), true)
+	}
+}
+
+// findLeader greets the other members in turn, and returns the first that has a leader.
+func (s *session) findLeader() (int, bool) {
+	count := len(s.client.config.Endpoints)
+	for offset := 1; offset < count; offset++ {
+		select {
+		case <-s.done:
+			return 0, false
+		default:
+		}
+		member := (s.member + offset) % count
+		if peer, found, err := s.client.reach(member, ""); err == nil {
+			_ = peer.Close()
+			if !slices.Contains(found.Features, featureLeaderless) {
+				return member, true
+			}
+		}
+	}
+	return 0, false
+}
