@@ -56,8 +56,8 @@ export interface WatchOptions
     CallOptions,
     Omit<WatchCreateRequest, "kind" | "streamId" | "watchId" | "key" | "rangeEnd" | "fragment"> {
   /**
-   * If true, the client checks every 3 s that the member has a leader, and fails over if it does not. Without this
-   * option, a watch on a partitioned member receives no events until the member rejoins the cluster.
+   * If true, the client checks every 3 s that the member has a leader, and fails over if it does not. Only members
+   * older than 0.13.0 need this, because later ones tell the client.
    */
   readonly requireLeader?: boolean;
 }

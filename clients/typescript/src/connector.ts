@@ -13,6 +13,7 @@ import { bodyOf, frameType, packFrame, pongTo, requestIdOf } from "./frame.js";
 import { FRAMES, type GoAway, type Welcome } from "./messages.js";
 import { CodecError } from "./msgpack.js";
 import type { Settings } from "./options.js";
+import { Search } from "./search.js";
 
 /** When a member shuts down, its clients spread their reconnects over this interval. */
 const SPREAD_MS = 100;
@@ -28,6 +29,8 @@ export interface Owner {
   readonly token: string;
   /** The feature names to send in HELLO. */
   readonly features: readonly string[];
+  /** Whether ending the session would leave a write with an unknown outcome. */
+  hasUnansweredWrite(): boolean;
   opened(welcome: Welcome): void;
   /** Called for each frame that is not a session control frame. */
   received(type: number, id: number, frame: Buffer): void;
@@ -65,6 +68,7 @@ export class Connector {
   readonly #settings: Settings;
   readonly #dialer: Pick<Dialer, "dial">;
   readonly #owner: Owner;
+  readonly #search: Search;
   #link: Link | undefined;
   #position = 0;
   /** The members that have permanently rejected this client. */
@@ -78,6 +82,7 @@ export class Connector {
     this.#settings = settings;
     this.#dialer = dialer;
     this.#owner = owner;
+    this.#search = new Search(settings, dialer);
   }
 
   send(frame: Buffer, owed = 0): void {
@@ -130,6 +135,7 @@ export class Connector {
   }
 
   #drop(): void {
+    this.#search.stop();
     clearTimeout(this.#timer);
     this.#link?.close();
     this.#link = undefined;
@@ -185,6 +191,7 @@ export class Connector {
       if (type === FRAMES.PING) this.send(pongTo(frame));
       else if (type === FRAMES.WELCOME) this.#welcomed(bodyOf(frame, "Welcome"));
       else if (type === FRAMES.GOAWAY) this.#dismissed(bodyOf(frame, "GoAway"));
+      else if (type === FRAMES.REDIRECT && id === 0) this.#search.start(this.endpoint, this.#moveTo);
       else if (type === FRAMES.ERR && id === 0) this.#refused(frame);
       else this.#owner.received(type, id, frame);
     } catch (error) {
@@ -216,6 +223,12 @@ export class Connector {
     const isFinal = this.state === "connecting" && refusal.retry === "never";
     this.end(refused(refusal), { isFinal, moves: refusal.reason !== "SessionExpired" });
   }
+
+  readonly #moveTo = (endpoint: string): void => {
+    if (this.#owner.hasUnansweredWrite()) return;
+    this.#position = this.#settings.endpoints.indexOf(endpoint);
+    this.end(notConnected(`${this.endpoint} has no leader`), { moves: false, isOwnFault: true });
+  };
 
   readonly #checkLiveness = (): void => {
     const time = now();

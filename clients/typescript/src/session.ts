@@ -22,6 +22,7 @@ import { Login } from "./login.js";
 import { FRAMES, PROTOCOL, type KeyValue, type Messages, type Welcome } from "./messages.js";
 import { CodecError } from "./msgpack.js";
 import type { Settings } from "./options.js";
+import { REDIRECT_FEATURE } from "./search.js";
 import { Watches, type Carrier } from "./watches.js";
 
 /** Limits on the number of pending calls and on their total request size. Further calls are rejected immediately. */
@@ -41,7 +42,7 @@ export class Session implements Owner, Sender, Carrier {
   readonly connector: Connector;
   readonly fence: Fence;
   readonly watches: Watches;
-  readonly features = [FENCE_FEATURE];
+  readonly features = [FENCE_FEATURE, REDIRECT_FEATURE];
   readonly #settings: Settings;
   readonly #login: Login;
   #loginTimer: NodeJS.Timeout | undefined;
@@ -113,7 +114,7 @@ export class Session implements Owner, Sender, Carrier {
 
   #sendWaiting(): void {
     if (this.#learnerRefusal !== undefined) {
-      if (!this.#isClosed && !this.#hasUnansweredWrite()) this.connector.end(this.#learnerRefusal);
+      if (!this.#isClosed && !this.hasUnansweredWrite()) this.connector.end(this.#learnerRefusal);
       return;
     }
     if (!this.#isReady || this.#waiting.size === 0) return;
@@ -286,7 +287,7 @@ export class Session implements Owner, Sender, Carrier {
     this.#sendWaiting();
   }
 
-  #hasUnansweredWrite(): boolean {
+  hasUnansweredWrite(): boolean {
     for (const call of this.#inflight.values()) if (!call.isRepeatable) return true;
     return false;
   }
@@ -391,7 +392,7 @@ export class Session implements Owner, Sender, Carrier {
   leave(reason: string, isUrgent = false): void {
     const { endpoint, openedAt } = this.connector;
     if (!this.#isReady || this.#settings.endpoints.length < 2 || now() < openedAt + SETTLE_MS) return;
-    if (!isUrgent && this.#hasUnansweredWrite()) return;
+    if (!isUrgent && this.hasUnansweredWrite()) return;
     this.connector.end(notConnected(`${endpoint}: ${reason}`));
   }
 
