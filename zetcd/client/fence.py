@@ -11,12 +11,16 @@ Invariant: no writes are sent while a fence is pending, so each fence applies to
 
 from __future__ import annotations
 
+from typing import Final
+
 from zetcd.client.call import Call, ResponseLost
 from zetcd.client.log import logger
 from zetcd.client.requests import encode_request
-from zetcd.errors import AuthOldRevision, Code, RetryClass, ZetcdError
+from zetcd.errors import AuthOldRevision, Code, NotConnected, RetryClass, ZetcdError
 from zetcd.messages.client import FENCE, Welcome
 from zetcd.messages.fence import FenceRequest, FenceResponse
+
+_KEY_BYTES_SHOWN: Final = 100
 
 
 class Fence:
@@ -39,6 +43,7 @@ class Fence:
         self._secret = b""
         self._last_id = 0
         self._requested = FenceRequest(b"", 0)
+        self._first_write = ""
 
     def on_welcome(self, welcome: Welcome) -> None:
         """Record the start of a new session."""
@@ -53,8 +58,18 @@ class Fence:
         if self.call is None:
             self._secret = self._session_secret
             self._last_id = 0
+            self._first_write = _name_of(write)
         self._last_id = max(self._last_id, write.request_id)
         return True
+
+    def timeout_error(self) -> NotConnected:
+        """Return the error for a call that was held back until its deadline."""
+        error = NotConnected(
+            f"{self._first_write} received no response, and the cluster has not yet confirmed that it can no longer "
+            "be applied, so this request was not sent"
+        )
+        error.text = "zetcd: an earlier write is unresolved"
+        return error
 
     def new_call(self, deadline: float) -> Call:
         """Create the call that sends the pending fence request."""
@@ -110,6 +125,11 @@ class Fence:
         self.held = []
         self.unresolved = []
         return to_send, failed
+
+
+def _name_of(write: Call) -> str:
+    kind, key = type(write.request).__name__, getattr(write.request, "key", b"")
+    return f"{kind} for the key {key[:_KEY_BYTES_SHOWN]!r}" if key else kind
 
 
 def _is_final(error: ZetcdError) -> bool:

@@ -103,10 +103,6 @@ _PING: Final = int(FrameType.PING)
 _PONG: Final = int(FrameType.PONG)
 _GOAWAY: Final = int(FrameType.GOAWAY)
 
-_NOT_FENCED: Final = (
-    "the request was not sent: an earlier write received no response, and the cluster has not yet confirmed "
-    "that the write can no longer be applied"
-)
 _NEVER: Final = float("inf")
 #: How often idle watches request a progress notification.
 _PROGRESS_SECONDS: Final = 4.0
@@ -791,7 +787,7 @@ class ClientSession:
     def _blocking_error(self) -> ZetcdError | None:
         """Return an error explaining why requests cannot currently be sent, or None if they can."""
         if self.state is SessionState.READY:
-            return None if self.fence.call is None else NotConnected(_NOT_FENCED)
+            return None if self.fence.call is None else self.fence.timeout_error()
         if self._login.unanswered_at:
             return self._login.timeout_error(self.last_error)
         return self.last_error or NotConnected(f"{self._endpoint}: no response yet")

@@ -87,3 +87,14 @@ def test_members_that_refuse_the_connection_do_not_end_a_fence(dialogue):
             dialogue.wait(0.01)
     connect(dialogue, b"two")
     assert [each.body.fence_secret for each in requests(dialogue)] == [b"one"]
+
+
+def test_a_read_that_the_fence_holds_back_names_the_unresolved_write(dialogue):
+    dialogue.call(PutRequest(b"stuck"))
+    [write] = requests(dialogue)
+    dialogue.refuse(write.request_id, Timeout())
+    read = dialogue.call(RangeRequest(b"a"), 0.5)
+    dialogue.wait(0.6)
+    assert read.error.retry is RetryClass.SAFE
+    assert "stuck" in str(read.error)
+    assert NotConnected.text not in str(read.error)
