@@ -13,8 +13,8 @@ back into a frame.
 
 Invariants
     - Each REQ receives exactly one RES or ERR, unless it is canceled or the session is closed.
-    - No requests are sent after a GOAWAY from the server, and the session is closed once every pending mutation has
-      received a response.
+    - No requests are sent after a GOAWAY from the server, and the session is closed once every pending mutation and
+      lease renewal has received a response.
     - The revision in a watch response header is never ahead of the events delivered so far. etcd sets that field to the
       store's current revision even when earlier events are still pending, which would cause a resuming client to skip
       them.
@@ -85,6 +85,7 @@ from zetcd.messages.cluster import (
 from zetcd.messages.codec import UnionDecoder, decoder_of
 from zetcd.messages.codec import encode as pack_body
 from zetcd.messages.kv import PutTTLRequest, ResponseHeader
+from zetcd.messages.lease import LeaseKeepAliveRequest
 from zetcd.messages.watch import (
     WatchCloseRequest,
     WatchCreateRequest,
@@ -194,7 +195,8 @@ class _Request:
 
     request_id: int
     kind: type[Message]
-    is_idempotent: bool
+    #: Whether a closing session waits for the response, as it does for writes and lease renewals.
+    is_awaited: bool
     response: bytes | None = None
 
 
@@ -326,7 +328,8 @@ class GrpcAdapter:
         if header.deadline_ms:
             metadata = {**metadata, "grpc-timeout": _timeout(header.deadline_ms)}
         stream_id = self._connection.call(path, encode(request), metadata)
-        self._calls[stream_id] = _Request(header.request_id, kind, is_idempotent(request))
+        is_awaited = type(request) is LeaseKeepAliveRequest or not is_idempotent(request)
+        self._calls[stream_id] = _Request(header.request_id, kind, is_awaited)
         self._of_frames[header.request_id] = stream_id
 
     def _watch(self, request: WatchRequest) -> None:
@@ -432,8 +435,10 @@ class GrpcAdapter:
             is_passing = event.status.code in _TRANSIENT_CODES
             if not is_passing or (call.needs_leader and event.status.message == NoLeader.text):
                 self._refuse(call.stream_id, error_body(event.status))
+            elif event.status.message == NoLeader.text and not self._goaway_reason:
+                self._close_session(NoLeader.text)  # No write or renewal can finish here.
             elif not self._goaway_reason:
-                self._close_session(event.status.message or "the server closed a watch stream")
+                self._goaway_reason = event.status.message or "the server closed a watch stream"
 
     def _on_handshake(self, call: _HandshakeCall, event: CallEnded) -> None:
         if event.status.code is not Code.OK:
@@ -512,10 +517,10 @@ class GrpcAdapter:
         self._frames.append(pack_frame(FrameType.ERR, request_id, pack_body(error)))
 
     def _close_when_idle(self) -> None:
-        """If the server has sent GOAWAY, close the session once no writes are awaiting a response."""
+        """If the server has sent GOAWAY or ended a watch, close the session once no response is awaited."""
         calls = self._calls.values()
-        if self._goaway_reason and all(
-            each.is_idempotent for each in calls if type(each) is _Request
+        if self._goaway_reason and not any(
+            each.is_awaited for each in calls if type(each) is _Request
         ):
             self._close_session(self._goaway_reason)
 

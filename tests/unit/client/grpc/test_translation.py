@@ -41,6 +41,7 @@ from zetcd.messages.client import (
 from zetcd.messages.cluster import SnapshotReadRequest, SnapshotReadResponse
 from zetcd.messages.codec import decoder_of, encode
 from zetcd.messages.kv import PutRequest, PutResponse, PutTTLRequest
+from zetcd.messages.lease import LeaseKeepAliveRequest
 from zetcd.messages.watch import (
     WatchCloseRequest,
     WatchCreateRequest,
@@ -257,6 +258,22 @@ def test_a_watch_that_its_member_cannot_serve_goes_on_elsewhere(code: Code) -> N
     member.server.finish(member.last_token(), GrpcStatus(code, "etcdserver: no leader"))
     member.exchange()
     assert member.heard(GoAway, FrameType.GOAWAY).reason == "etcdserver: no leader"
+
+
+@pytest.mark.parametrize("request_", [LeaseKeepAliveRequest(1), PutRequest(b"k")])
+def test_a_watch_that_is_sent_away_waits_for_renewals_and_writes(request_) -> None:
+    member = greeted()
+    member.say(FrameType.WATCH, 6, WatchCreateRequest(6, b"k"))
+    watch = member.last_token()
+    member.say(FrameType.REQ, 7, request_)
+    member.server.finish(watch, GrpcStatus(Code.UNAVAILABLE, "etcdserver: unhealthy cluster"))
+    member.exchange()
+    assert not member.frames
+    member.server.respond_unary(
+        member.last_token(), pb.PutResponse(header=HEADER).SerializeToString()
+    )
+    member.exchange()
+    assert [frame[2] for frame in member.frames] == [FrameType.RES, FrameType.GOAWAY]
 
 
 @pytest.mark.parametrize(
