@@ -345,6 +345,12 @@ class ServingState:
             return self.obstacle(Requirement.READING) is not None
         return True
 
+    def waits_for_leader(self, need: Requirement) -> bool:
+        """Return whether this member has no leader, and a call would have to wait for one. A watch is served."""
+        if self.info.leader or need is Requirement.STATUS or need is Requirement.WATCH:
+            return False
+        return need is not Requirement.LOCAL or not self.has_caught_up
+
     def step_aside_reason(self) -> str:
         """Return the most specific known reason for sending clients to other members, or an empty string if none."""
         obstacle = self.obstacle(Requirement.CLIENTS)

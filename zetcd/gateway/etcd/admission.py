@@ -26,8 +26,9 @@ from zetcd.gateway.transport.grpc.head import Head, is_clientv3, is_own_client
 from zetcd.gateway.transport.http import HTTP_TOKENS
 from zetcd.health.serving import Requirement
 
+_LOGIN_PATH: Final = "/etcdserverpb.Auth/Authenticate"
 #: clientv3 gives up a watch if the login before it fails with one of etcd's errors, and a single renewal likewise.
-_FRAGILE_PATHS: Final = ("/etcdserverpb.Auth/Authenticate", "/etcdserverpb.Lease/LeaseKeepAlive")
+_FRAGILE_PATHS: Final = (_LOGIN_PATH, "/etcdserverpb.Lease/LeaseKeepAlive")
 
 
 def needs_leader(head: Head) -> bool:
@@ -68,6 +69,8 @@ class Admission:
         if self._state.sends_away(need) and self.redirect(token, head, now, deadline):
             return True
         lacks_leader = self.lacks_leader(head, now)
+        if not lacks_leader and self.try_send_to_leader(token, head, need, now, deadline):
+            return True
         if self._state.is_starting and need is not Requirement.STATUS:
             # A watch has no deadline, so it would stay for good at a member that is cut off.
             cannot_wait = lacks_leader or (need is Requirement.WATCH and is_clientv3(head))
@@ -77,6 +80,30 @@ class Admission:
         if lacks_leader:
             self._calls.finish(token, status_of(NoLeader()))
         return lacks_leader
+
+    def try_send_to_leader(
+        self, token: int, head: Head, need: Requirement, now: float, deadline: float | None
+    ) -> bool:
+        """Send away a call that would wait here for a leader, if its client repeats it. Return whether it was."""
+        if not (self._state.waits_for_leader(need) and keeps_retrying(token, head)):
+            return False
+        is_overdue = self._service.leader_absence.has_timed_out
+        if is_own_client(head):
+            # This client stays with one member, and must not move during an ordinary election. It moves by
+            # itself when a login takes too long, and explains that better than a refusal.
+            is_refused = is_overdue and head.method.path != _LOGIN_PATH
+            if is_refused:
+                self._calls.finish(token, status_of(NoLeader()))
+            return is_refused
+        # clientv3 spreads its calls over all members, and it pauses for 0.5 s before it reopens a stream.
+        if not (is_overdue or (self._state.is_starting and not head.method.client_streams)):
+            return False
+        # It repeats a timed-out read, but not a write, so a write without a deadline must still end soon.
+        patience = 0.0 if need in (Requirement.FORWARDING, Requirement.RENEWAL) else float("inf")
+        self._redirector.postpone(
+            token, head, now, patience if deadline is None else deadline - now
+        )
+        return True
 
     def redirect(self, token: int, head: Head, now: float, deadline: float | None) -> bool:
         """Steer a client away from this member, which has stepped aside, and return whether its call was rejected."""

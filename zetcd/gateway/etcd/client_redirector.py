@@ -30,8 +30,9 @@ _OWN_CLIENT_GRACE_SECONDS: Final = 0.5
 #: How long `ClientRedirector.postpone` waits. clientv3 repeats a single renewal without a pause, and this makes its 100
 #: retries of a unary call last about as long as the request timeout.
 _POSTPONE_SECONDS: Final = 0.05
-#: The zetcd client closes its connection when a watch is rejected. The renewals that it sent with the watch get this
-#: long to finish first.
+#: The longest such wait, with which the retries last for over two minutes.
+_POSTPONE_SECONDS_MAX: Final = 2.0
+#: The zetcd client reconnects when a watch is rejected. This delay paces it, and lets it send its renewals first.
 _OWN_WATCH_SECONDS: Final = 0.25
 #: A postponed client is asked to reconnect at most this often, which is how often gRPC dials a member that is down.
 _RECONNECT_SECONDS: Final = 1.0
@@ -95,14 +96,16 @@ class ClientRedirector:
             self._grpc.finish(token, _NOT_SENT)
         return True
 
-    def postpone(self, token: int, head: Head, now: float) -> None:
+    def postpone(self, token: int, head: Head, now: float, left_seconds: float = 0.0) -> None:
         """Make a gRPC client repeat a call after a short pause, while handshakes are not delayed.
 
         A client that knows several members tries the next. One behind a load balancer has to reconnect for that.
+        The pause grows with ``left_seconds``, so that the retries of a client with one endpoint last that long.
         """
         if now >= self._grpc.connected_at(token) + _RECONNECT_SECONDS:
             self.drain_connection(token, head, now)
-        heappush(self._delayed, (now + _POSTPONE_SECONDS, token, _NOT_SENT))
+        pause = min(max(_DEADLINE_SHARE * left_seconds, _POSTPONE_SECONDS), _POSTPONE_SECONDS_MAX)
+        heappush(self._delayed, (now + pause, token, _NOT_SENT))
 
     def wake_at(self) -> float:
         return self._delayed[0][0] if self._delayed else float("inf")

@@ -527,6 +527,15 @@ class EtcdGateway(ProtocolGateway):
             if head.method.server_streams and needs_leader(head):
                 self._end_stream(token, NoLeader())
 
+    def _send_waiting_calls_to_leader(self, now: float) -> None:
+        """Send away the calls that began to wait while the lack of a leader could still be an ordinary election."""
+        for pending in list(self._replies.waiting()):
+            token, head = pending.request_id, pending.credentials
+            if token > 0 and isinstance(head, Head) and can_redirect(pending):
+                need, deadline = redirection_need(pending.request), pending.client_deadline
+                if self._admission.try_send_to_leader(token, head, need, now, deadline):
+                    self._on_closed(token)
+
     def _streams(self) -> dict[int, Head]:
         """Return the request headers of all long-lived calls, keyed by call token."""
         return self._watch.tokens() | self._keep_alives.tokens() | self._recipes.tokens()
@@ -581,7 +590,7 @@ class EtcdGateway(ProtocolGateway):
         """
         super().update_redirection(now)
         self._update_handshake_delay()
-        if not (self.is_aside or self.serving_state.is_starting):
+        if self.service.has_leader and not self.is_aside:
             self._redirector.send_delayed(float("inf"))
 
     def _update_handshake_delay(self) -> None:
@@ -653,6 +662,7 @@ class EtcdGateway(ProtocolGateway):
         self._now = self._replies.now = now
         if self.service.leader_absence.is_due(now):
             self._close_leaderless_streams()
+            self._send_waiting_calls_to_leader(now)
         service, watches = self.service, self.watches
         if service.authorizer.has_changed:
             self.http.set_auth_enabled(is_guarded=service.identity.is_enabled)

@@ -42,7 +42,9 @@ CALLS = {
     "lease renewal": ("Lease/LeaseKeepAlive", pb.LeaseKeepAliveRequest(), LeaseKeepAliveRequest(1)),
     "new watch": ("Watch/Watch", WATCH, WatchCreateRequest(1, b"k")),
 }
-NATIVE_EXCEPTIONS = {("new watch", "starting"): "hold", ("write", "starting"): "send away"}
+NATIVE_EXCEPTIONS = {
+    (call, "starting"): "hold" for call in ("new watch", "linearizable read", "login")
+}
 
 
 def cells():
@@ -102,7 +104,7 @@ def handling(stage, *, is_answered):
 def test_the_etcd_gateway_follows_the_table(call, state, expected):
     stage = become(StartingStage(), state)
     peer = begin(stage, call, CLIENTV3)
-    run(stage, 0.1)
+    run(stage, 2.0)
     if expected == "send away":
         assert peer.status(1)[0] == Code.UNAVAILABLE
         assert ending(stage, peer) in (RETRIED, "etcdserver: server stopped")
