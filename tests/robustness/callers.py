@@ -307,12 +307,9 @@ class GrpcCaller:
 
 
 def _note(history: WatchHistory, response: WatchResponse) -> None:
-    """Record an etcd watch response.
-
-    If the response contains events, its header revision may be ahead of the events sent so far.
-    """
+    """Record an etcd watch response."""
     now, revision = time.monotonic(), response.header.revision
-    if not response.compact_revision:
+    if not (response.compact_revision or response.created):
         history.headers.append(revision)
     if response.canceled:
         history.ended = response.cancel_reason or "canceled"
@@ -320,11 +317,8 @@ def _note(history: WatchHistory, response: WatchResponse) -> None:
     elif response.created:
         history.created = now
         history.start_revision = history.start_revision or revision + 1
-    elif response.events:
-        last = response.events[-1].kv.mod_revision
-        history.records.append(WatchRecord(now, min(last, revision), response.events))
     else:
-        history.records.append(WatchRecord(now, revision, ()))
+        history.records.append(WatchRecord(now, revision, response.events))
 
 
 def _encoded(request: Message) -> bytes:

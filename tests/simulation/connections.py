@@ -29,7 +29,6 @@ from zetcd.messages.client import (
     unpack_header,
 )
 from zetcd.messages.codec import UnionDecoder, encode
-from zetcd.messages.kv import ResponseHeader
 from zetcd.messages.watch import (
     WatchCancelRequest,
     WatchCloseRequest,
@@ -250,11 +249,7 @@ class GrpcConnection(Connection):
         messages.append(message)
         if type(request) is WatchCreateRequest:
             response = protobuf.decode(WatchResponse, message)
-            # In an etcd response with events, the header contains the store's revision, which does not indicate the
-            # watcher's progress.
-            last = response.events[-1].kv.mod_revision if response.events else 0
-            header = ResponseHeader(last or response.header.revision, 0)
-            self._tell(call_id, replace(response, sequence=len(messages), header=header))
+            self._tell(call_id, replace(response, sequence=len(messages)))
         elif type(request) is EtcdRequest and request.is_endless:
             self._cancel(call_id)
             self._tell(call_id, [request.response.FromString(message)])

@@ -294,8 +294,7 @@ class WatchActor(Actor):
     def _deliver(self, delivery: Delivery) -> None:
         size = sum([len(body) for _, body in delivery.bodies])
         self._unconsumed[delivery.gateway] = self._unconsumed.get(delivery.gateway, 0) + size
-        is_crowded = self._hub.gateway(delivery.gateway).budget.is_crowded()
-        message = WatchDelivery(delivery.session_id, delivery.bodies, is_crowded)
+        message = WatchDelivery(delivery.session_id, delivery.bodies)
         refused = self._refused.get(delivery.gateway)
         if refused is not None:
             refused.append(message)

@@ -119,8 +119,6 @@ class WatchDelivery(Message, frozen=True, tag=193):
     session_id: int
     #: A list of (stream id, encoded response) pairs.
     bodies: tuple[tuple[int, bytes], ...]
-    #: Whether the budget for unread responses may have split a catch-up.
-    is_crowded: bool = False
 
 
 class WatchPositions(Message, frozen=True, tag=332):

@@ -351,23 +351,6 @@ def test_refused_deliveries_are_kept_in_order() -> None:
     assert [e.kv.mod_revision for r in responses for e in r.events] == [2, 3]
 
 
-def test_a_refused_delivery_stays_crowded_after_the_budget_has_drained() -> None:
-    node = Node()
-    node.say(WatchCreateRequest(1, b"a"))
-    node.turn()
-    (gateway,) = node.actor._hub.gateways.values()
-    gateway.budget.bytes_max = 1 << 20
-    gateway.budget.used_bytes = 1 << 19
-    node.mailbox.is_full = True
-    node.batch(node.write(put(b"a")))
-    node.turn()
-    gateway.budget.used_bytes = 0
-    node.mailbox.is_full = False
-    node.actor.run_once()
-    (received,) = node.boxes[GATEWAY].receive(1000)
-    assert received.message.is_crowded
-
-
 def test_leader_info_sets_the_term_of_headers() -> None:
     node = Node()
     node.send(RAFT, LeaderInfo(9, 1, Role.FOLLOWER))

@@ -10,8 +10,10 @@ not split if they precede the watcher's creation or if the client has fallen beh
 
 Invariants
     - If a client stops reading, its outstanding credit is at most `_CREDIT_MESSAGES` and `_CREDIT_BYTES`.
-    - Header revisions never decrease for a watcher, except in the notifications that precede a planned close and in a
-      catch-up while the budget is crowded. As in etcd, a cancellation due to compaction has no revision.
+    - The header of a response with events or progress is never ahead of an undelivered event, because clients and
+      etcd's proxy take it for the watcher's position. Fragments count as one response.
+    - Header revisions never decrease for a watcher, except after ``created``, which has the store's revision. As in
+      etcd, a cancellation due to compaction has no revision.
 """
 
 from __future__ import annotations
@@ -214,7 +216,6 @@ class WatchCall(WatchSession):
 
     __slots__ = (
         "_fragmented",
-        "_is_crowded",
         "_owner",
         "_sent_bytes",
         "_split_from",
@@ -232,7 +233,6 @@ class WatchCall(WatchSession):
         self.head = head
         self.stream = owner.watches.open_stream(self, STREAM)
         self.is_held = False
-        self._is_crowded = False
         #: Credit that has been consumed but not yet replenished.
         self._used_messages = 0
         self._used_bytes = 0
@@ -268,9 +268,8 @@ class WatchCall(WatchSession):
             self.is_held = False
             self._owner.transport.release(self.call)
 
-    def begin_delivery(self, *, is_crowded: bool = False) -> None:
+    def begin_delivery(self) -> None:
         """Forget the responses that the client has read."""
-        self._is_crowded = is_crowded
         unread_bytes = self._owner.transport.queued_bytes(self.call)
         if unread_bytes:
             unread_bytes += _IN_TRANSIT_BYTES
@@ -292,10 +291,6 @@ class WatchCall(WatchSession):
         header, split_from = body.header, INT64_MAX
         watcher = stream.watchers.get(body.watch_id)
         if watcher is not None and body.events != NO_EVENTS:
-            if header.revision < watcher.first_live_revision - 1 and not self._is_crowded:
-                # As in etcd, a catch-up that takes several responses does not go back behind the `created` response.
-                # A crowded budget splits where etcd would not, so there the header must be safe to resume from.
-                header = ResponseHeader(watcher.first_live_revision - 1, header.raft_term)
             if not (self._is_behind or body.fragment or watcher is self._fragmented):
                 split_from = max(watcher.first_live_revision, self._split_from)
             self._fragmented = watcher if body.fragment else None

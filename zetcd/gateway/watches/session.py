@@ -133,7 +133,7 @@ class WatchSession:
         """Decode a queued request. Return None if the request is empty or caused the session to close."""
         raise NotImplementedError
 
-    def begin_delivery(self, *, is_crowded: bool = False) -> None:
+    def begin_delivery(self) -> None:
         """Prepare for the responses of one delivery from the watch actor."""
 
     def send(self, stream: Stream, body: WatchBody, encoded: bytes) -> None:

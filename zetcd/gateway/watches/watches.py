@@ -438,7 +438,7 @@ class Watches:
             self._service.authorizer.reload()
         self._follow_permissions()
         try:
-            session.begin_delivery(is_crowded=delivery.is_crowded)
+            session.begin_delivery()
             self._deliver(session, delivery.bodies)
         except Exception as error:
             session.fail(self._service.defects.contain("a watch response", error))

@@ -52,12 +52,12 @@ def test_a_revision_that_spans_several_steps_stays_whole():
     ]
 
 
-def test_a_catch_up_is_not_split_and_its_headers_do_not_go_back():
+def test_a_catch_up_is_not_split_and_its_headers_skip_no_event():
     stage = GrpcStage()
     stage.hub.options = replace(stage.hub.options, sync_revisions_max=2)
     client = stage.client()
     client.send(create(start_revision=2))
-    assert shape_after(stage, client, [PUT] * 4) == [(0, 5, (2, 3)), (0, 5, (4, 5))]
+    assert shape_after(stage, client, [PUT] * 4) == [(0, 3, (2, 3)), (0, 5, (4, 5))]
     assert shape_after(stage, client, [PUT] * 2) == [(0, 6, (6,)), (0, 7, (7,))]
 
 

@@ -77,11 +77,8 @@ class WithHub:
         self.hub.set_capacity(0, 1 << 30)
         deliveries = self.hub.ready(self.now)
         self.history.release()
-        is_crowded = self.hub.gateway(0).budget.is_crowded()
         for each in deliveries:
-            self.gateway.step_node(
-                WatchDelivery(each.session_id, each.bodies, is_crowded), self.now
-            )
+            self.gateway.step_node(WatchDelivery(each.session_id, each.bodies), self.now)
         for _, wanted in self.room.take(self.now):
             self.gateway.watches.unread.make_room(wanted.body_bytes, is_overdue=wanted.is_overdue)
         return bool(messages or deliveries)

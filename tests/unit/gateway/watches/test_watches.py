@@ -492,14 +492,13 @@ def test_a_watch_actor_whose_store_is_rebuilt_begins_at_the_confirmed_revision(s
     assert client.read() == [("progress", -1, 3, ())]
 
 
-def test_no_header_of_the_etcd_api_falls_while_a_watcher_catches_up():
-    stage = GrpcStage()
+def test_only_the_created_response_is_ahead_of_a_watcher_that_catches_up(stage):
     stage.store([PUT] * 1_500)
     client = stage.client()
     client.send(create(start_revision=2))
     stage.run()
     assert [(each.revision, len(each.events)) for each in client.read()] == [
         (1_501, 0),
-        (1_501, 1_000),
+        (1_001, 1_000),
         (1_501, 500),
     ]
