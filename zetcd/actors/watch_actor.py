@@ -75,6 +75,8 @@ _STORE_RETRY_SECONDS: Final = 0.05
 #: apply actor. If the limit is exceeded, the watch actor exits and is restarted, and the gateways register their
 #: streams again.
 _MESSAGES_WAITING_MAX: Final = 65_536
+#: The default limit for a revision that cannot be fragmented. It is half of what a gateway queues for all its streams.
+_WHOLE_BYTES_MAX: Final = 128 * 1024 * 1024
 
 
 def neighbours(config: Config, _instance: int) -> tuple[Address, ...]:
@@ -91,6 +93,7 @@ def watch_options(config: Config, memory_bytes: int = sys.maxsize) -> WatchOptio
         # As in etcd, this is the request size limit plus 512 KiB for gRPC overhead.
         fragment_bytes=config.max_request_bytes + 512 * 1024,
         response_bytes_max=watch.response_bytes_max,
+        whole_bytes_max=max(watch.response_bytes_max, min(_WHOLE_BYTES_MAX, memory_bytes // 16)),
         sync_watchers_max=watch.sync_watchers_max,
         sync_revisions_max=watch.sync_revisions_max,
         catch_up_retry_interval=watch.sync_interval,

@@ -48,6 +48,8 @@ class WatchForward(Message, frozen=True, tag=191):
     #: A revision that the cluster is known to have reached. Responses never report a lower revision, and a watch that
     #: does not specify a start revision starts after this revision.
     revision: Revision = 0
+    #: Whether the client may not understand fragments that it did not ask for.
+    needs_whole: bool = False
 
 
 class WatchResume(Message, frozen=True):
@@ -80,6 +82,8 @@ class WatchRegister(Message, frozen=True, tag=208):
     credit_messages: int
     credit_bytes: int
     watchers: tuple[WatchResume, ...] = ()
+    #: See `WatchForward`.
+    needs_whole: bool = False
 
 
 class WatchSessionClosed(Message, frozen=True, tag=192):

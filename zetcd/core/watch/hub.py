@@ -44,9 +44,11 @@ class WatchOptions:
     progress_interval: float = 600.0
     #: Responses larger than this are split for watchers that set ``fragment`` (etcd: request limit + 512 KiB).
     fragment_bytes: int = 2 * _MIB
-    #: Maximum total size of the events encoded per event loop iteration. A revision that exceeds this size is always
-    #: sent in fragments.
+    #: Maximum total size of the events encoded per event loop iteration. A revision that exceeds this size is sent in
+    #: fragments, if the client understands them.
     response_bytes_max: int = 32 * _MIB
+    #: Any other client gets a revision whole up to this size. Beyond it, its watcher is canceled.
+    whole_bytes_max: int = 128 * _MIB
     #: Revisions with more than this many events are read from the store in slices instead of being served from memory.
     events_max: int = 4_096
     #: Maximum number of unsynced watchers served per event loop iteration (etcd: 512).

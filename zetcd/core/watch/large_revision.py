@@ -7,6 +7,9 @@ one of two modes:
     collecting   a watcher that did not ask for fragments gets one response, if that is not too large
     fragments    otherwise, marked fragments; nothing else is sent on the stream until the last one
 
+Some clients of the etcd API take each fragment for a complete revision, and drop the others. Their streams have
+``needs_whole`` set. They get a larger limit for one response, and beyond it a cancellation.
+
 The watcher always sees the revision as atomic, and sending it uses at most two responses' worth of memory.
 """
 
@@ -17,7 +20,7 @@ from typing import TYPE_CHECKING, Final
 from zetcd.common.scalars import Revision
 from zetcd.core.watch.collection import flush
 from zetcd.core.watch.past_revisions import PastRevisions
-from zetcd.core.watch.request import cancel_compacted
+from zetcd.core.watch.request import cancel_compacted, cancel_too_large
 from zetcd.core.watch.response import EVENT_OVERHEAD_BYTES, PreparedEvent, event_bytes, single_chunk
 from zetcd.core.watch.watcher import FROM_KEY, KeyRange, Variant, Watcher
 
@@ -47,8 +50,8 @@ class Outline:
         self.parts: list[tuple[int, bytes, bytes]] = []
         #: The first sub-revision of the next unread part, or None if all parts have been read.
         self.following: int | None = 0
-        #: The (key range, watch options) pairs for which this revision does not fit in a single response.
-        self.too_large: set[tuple[KeyRange, Variant]] = set()
+        #: The key ranges, watch options and size limits with which this revision does not fit in a single response.
+        self.too_large: set[tuple[KeyRange, Variant, int]] = set()
 
     def next_part(self, key_range: KeyRange, number: int) -> int | None:
         """Return the first part at or after ``number`` that may contain keys in the range, or None."""
@@ -159,7 +162,11 @@ class LargeRevisions:
             return 1
         if not transfer.is_fragmented:
             self._collecting[transfer] = None
-            is_too_large = (watcher.key_range, watcher.variant) in outline.too_large
+            bytes_max = _response_bytes_max(hub, watcher)
+            is_too_large = (watcher.key_range, watcher.variant, bytes_max) in outline.too_large
+            if is_too_large and watcher.stream.needs_whole:
+                cancel_too_large(hub, watcher, bytes_max)
+                return 1
             # Start over if the response has to be fragmented, or if other responses have used up the credit. Only a few
             # transfers can collect events at a time, so a client that has stopped reading must not tie up one of those
             # slots.
@@ -200,7 +207,7 @@ class LargeRevisions:
         """Encode the events that match the watcher until the response is full, and return their size in bytes."""
         watcher, options = transfer.watcher, hub.options
         variant, key_range = watcher.variant, watcher.key_range
-        size_max = options.response_bytes_max
+        size_max = _response_bytes_max(hub, watcher)
         if transfer.is_fragmented:
             fragment_bytes = options.fragment_bytes - 2 * EVENT_OVERHEAD_BYTES
             size_max = min(fragment_bytes, options.delivery_bytes_max)
@@ -233,15 +240,16 @@ class LargeRevisions:
         return total
 
     def _overflow(self, hub: Hub, transfer: Transfer) -> None:
-        """Handle a response that has filled up: send it as a fragment, or restart in fragmented mode."""
+        """Handle a response that has filled up: send it as a fragment, or leave it to the next step."""
         watcher = transfer.watcher
         if transfer.is_fragmented:
             _send(hub, transfer, is_last=False)
             watcher.stream.is_mid_revision = True
         else:
-            transfer.outline.too_large.add((watcher.key_range, watcher.variant))
+            bytes_max = _response_bytes_max(hub, watcher)
+            transfer.outline.too_large.add((watcher.key_range, watcher.variant, bytes_max))
             del self._collecting[transfer]
-            transfer.restart(is_fragmented=True)
+            transfer.restart(is_fragmented=False)
 
     def _finish(self, hub: Hub, transfer: Transfer) -> None:
         watcher = transfer.watcher
@@ -251,6 +259,11 @@ class LargeRevisions:
         del watcher.stream.unsynced[watcher]
         watcher.next_revision = transfer.outline.revision + 1
         hub.assign_group(watcher)
+
+
+def _response_bytes_max(hub: Hub, watcher: Watcher) -> int:
+    options = hub.options
+    return options.whole_bytes_max if watcher.stream.needs_whole else options.response_bytes_max
 
 
 def _send(hub: Hub, transfer: Transfer, *, is_last: bool) -> None:

@@ -47,6 +47,7 @@ def handle_forward(hub: Hub, gateway: GatewayState, message: WatchForward, now: 
         if not isinstance(request, WatchCreateRequest):
             return
         stream = _open(hub, gateway, message.session_id, request.stream_id)
+        stream.needs_whole = message.needs_whole
     stream.revision = max(stream.revision, message.revision)
     if isinstance(request, WatchCloseRequest):
         close_stream(hub, stream)
@@ -70,6 +71,7 @@ def handle_register(hub: Hub, gateway: GatewayState, message: WatchRegister, now
     assert not stream.watchers, (
         "a stream must be registered only once, before it receives any requests"
     )
+    stream.needs_whole = message.needs_whole
     stream.next_sequence = message.next_sequence
     stream.credit_messages = message.credit_messages
     stream.credit_bytes = message.credit_bytes
@@ -151,6 +153,20 @@ def cancel_compacted(hub: Hub, watcher: Watcher, compact_revision: Revision) -> 
     hub.remove(watcher)
     response = WatchResponse(
         hub.header(0), 0, watcher.watch_id, canceled=True, compact_revision=compact_revision
+    )
+    _respond(hub, watcher.stream, response)
+
+
+def cancel_too_large(hub: Hub, watcher: Watcher, bytes_max: int) -> None:
+    """Cancel a watcher whose next revision can be sent neither whole nor in fragments."""
+    hub.remove(watcher)
+    revision = watcher.next_revision
+    reason = (
+        f"zetcd: the events of revision {revision} exceed the limit of {bytes_max} bytes for one response; "
+        "set `fragment` in the watch request, or raise [watch] response-bytes-max"
+    )
+    response = WatchResponse(
+        hub.header(revision - 1), 0, watcher.watch_id, canceled=True, cancel_reason=reason
     )
     _respond(hub, watcher.stream, response)
 

@@ -174,6 +174,7 @@ class Stream:
         "credit_messages",
         "is_closed",
         "is_mid_revision",
+        "needs_whole",
         "next_sequence",
         "next_watch_id",
         "responses",
@@ -190,6 +191,8 @@ class Stream:
         """Open a stream with the given initial (messages, bytes) credit."""
         self.session = session
         self.stream_id = stream_id
+        #: Whether only watchers that asked for fragments may be sent any.
+        self.needs_whole = False
         self.next_sequence = 1
         #: The highest revision that the hub or the gateway has reported to the client. Later responses never report a
         #: lower revision.

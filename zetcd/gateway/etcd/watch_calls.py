@@ -37,6 +37,7 @@ from zetcd.gateway.etcd.responses import ResponseEncoder
 from zetcd.gateway.etcd.statuses import malformed, reason_text, status_of
 from zetcd.gateway.reads.long_lists import LARGE_BYTES, slices_of
 from zetcd.gateway.transport.grpc import GrpcStatus, Head, SendResult
+from zetcd.gateway.transport.grpc.head import is_clientv3, is_own_client
 from zetcd.gateway.transport.http import HTTP_TOKENS
 from zetcd.gateway.watches.body import NO_EVENTS, WatchBody
 from zetcd.gateway.watches.position import WHOLE_STREAM, Watcher
@@ -232,6 +233,7 @@ class WatchCall(WatchSession):
         self._owner = owner
         self.head = head
         self.stream = owner.watches.open_stream(self, STREAM)
+        self.stream.needs_whole = not (is_clientv3(head) or is_own_client(head))
         self.is_held = False
         #: Credit that has been consumed but not yet replenished.
         self._used_messages = 0
@@ -302,6 +304,9 @@ class WatchCall(WatchSession):
             outbox.send_later(
                 self.call, self._send_in_steps(header, body, split_from), len(encoded)
             )
+        if body.canceled and body.cancel_reason and not body.created:
+            # Some libraries ignore a cancellation that they did not ask for, but none ignores the end of the call.
+            self._owner.end(self.call, GrpcStatus(Code.UNAVAILABLE, body.cancel_reason))
 
     def _send_in_steps(
         self, header: ResponseHeader, body: WatchBody, split_from: Revision

@@ -68,6 +68,7 @@ class StreamPosition:
         "canceling_count",
         "credit_bytes",
         "credit_messages",
+        "needs_whole",
         "notified_revision",
         "outstanding",
         "progress_count",
@@ -80,6 +81,8 @@ class StreamPosition:
 
     def __init__(self, stream_id: int) -> None:
         self.stream_id = stream_id
+        #: See `WatchForward`.
+        self.needs_whole = False
         #: The sequence number of the most recent response.
         self.sequence = 0
         #: The highest revision seen in a response header so far.
@@ -224,6 +227,7 @@ class StreamPosition:
                 WatchResume(watcher.request, watch_id, self._next_revision(watcher))
                 for watch_id, watcher in watchers.items()
             ),
+            needs_whole=self.needs_whole,
         )
         requests: list[WatchCreateRequest | WatchCancelRequest] = [
             WatchCancelRequest(self.stream_id, watch_id)

@@ -421,7 +421,9 @@ class Watches:
 
     def _forward(self, stream: Stream, request: Request) -> None:
         revision = max(self._index.revision, stream.revision)
-        self._to_watch.append(WatchForward(stream.session.session_id, request, revision))
+        self._to_watch.append(
+            WatchForward(stream.session.session_id, request, revision, stream.needs_whole)
+        )
 
     # --- watch → client ---------------------------------------------------------------------------
 

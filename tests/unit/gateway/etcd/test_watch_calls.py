@@ -6,8 +6,8 @@ from dataclasses import replace
 
 import pytest
 
-from tests.unit.gateway.transport.grpc.peer import header_block, headers
-from tests.unit.gateway.watches.stage import GrpcStage, NativeStage, create
+from tests.unit.gateway.watches.stage import GO_CLIENT, GrpcStage, NativeStage, create
+from zetcd.errors import Code
 from zetcd.gateway.etcd.outbox import ITERATION_WORK_MAX
 from zetcd.messages.kv import DeleteRangeRequest, PutRequest
 
@@ -70,6 +70,48 @@ def test_fragments_are_not_split():
     assert shape_after(stage, client, [PUT] * 2) == [(0, 6, (6,)), (0, 7, (7,))]
 
 
+def after_a_large_deletion(*metadata, size, is_restarted=False, **fields):
+    """Return a client whose watcher is due ten previous values of ``size`` bytes in revision 12."""
+    stage = GrpcStage()
+    stage.store([PutRequest(b"a%d" % at, bytes(size)) for at in range(10)])
+    client = stage.client("", *metadata)
+    client.send(create(range_end=b"b", prev_kv=True, **fields))
+    stage.run()
+    if is_restarted:
+        stage.restart_watch()
+    limits = {"response_bytes_max": 2_000, "whole_bytes_max": 8_000, "fragment_bytes": 1_500}
+    stage.hub.options = replace(stage.hub.options, **limits)
+    stage.store([DeleteRangeRequest(b"a", b"b")])
+    stage.run()
+    stage.hub.check()
+    return client
+
+
+@pytest.mark.parametrize("is_restarted", [False, True])
+def test_an_unknown_client_gets_a_large_revision_whole(is_restarted):
+    client = after_a_large_deletion(size=500, is_restarted=is_restarted)
+    assert [(len(each.events), each.fragment) for each in client.responses()[1:]] == [(10, False)]
+
+
+def test_an_unknown_client_is_told_if_a_revision_is_too_large_for_one_response():
+    client = after_a_large_deletion(size=1_000)
+    _, ended = client.responses()
+    assert (ended.canceled, ended.header.revision, len(ended.events)) == (True, 11, 0)
+    assert all(each in ended.cancel_reason for each in ("12", "8000", "response-bytes-max"))
+    assert client.peer.status(client.stream) == (Code.UNAVAILABLE, ended.cancel_reason)
+    assert client.stage.watchers_count == client.stage.hub.watchers_total == 0
+
+
+@pytest.mark.parametrize(
+    ("metadata", "asks"),
+    [([GO_CLIENT], False), ([(b"user-agent", b"zetcdctl/1")], False), ([], True)],
+)
+def test_a_client_that_joins_fragments_gets_a_revision_of_any_size(metadata, asks):
+    client = after_a_large_deletion(*metadata, size=1_000, fragment=asks)
+    shape = [(len(each.events), each.fragment) for each in client.responses()[1:]]
+    assert shape == [(1, True)] * 9 + [(1, False)]
+
+
 def test_the_native_protocol_is_not_split():
     stage = NativeStage()
     assert shape_after(stage, watching(stage, create()), [PUT] * 2) == [(0, 3, (2, 3))]
@@ -77,10 +119,7 @@ def test_the_native_protocol_is_not_split():
 
 def test_the_responses_for_a_standby_are_not_split():
     stage = GrpcStage()
-    client = stage.client()
-    client.stream += 2
-    block = header_block("/etcdserverpb.Watch/Watch", (b"user-agent", b"zetcd-standby/0.7.0"))
-    client.peer.send(headers(client.stream, block))
+    client = stage.client("", (b"user-agent", b"zetcd-standby/0.7.0"))
     client.send(create())
     stage.run()
     assert shape_after(stage, client, [PUT] * 2) == [(0, 3, (2, 3))]

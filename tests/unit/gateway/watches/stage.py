@@ -9,7 +9,7 @@ from typing import NamedTuple
 from tests.unit.gateway.auth.guarded_stage import KEY, WALL
 from tests.unit.gateway.etcd.stage import EtcdStage
 from tests.unit.gateway.stage import Stage, client_id, options_of
-from tests.unit.gateway.transport.grpc.peer import data, message
+from tests.unit.gateway.transport.grpc.peer import data, header_block, headers, message
 from zetcd.actors.stored_revisions import StoredRevisions
 from zetcd.core.auth.tokens import make_token
 from zetcd.core.watch import Hub, WatchOptions
@@ -140,17 +140,21 @@ class NativeClient:
 class GrpcClient:
     """A gRPC client with one connection and one Watch call."""
 
-    def __init__(self, stage, token):
-        self.stage, self.peer = stage, stage.peer()
-        self.stream = stage.begin(self.peer, "Watch/Watch", token=token, is_last=False)
+    def __init__(self, stage, token, *metadata):
+        self.stage, self.peer, self.stream = stage, stage.peer(), 1
+        login = [(b"token", token.encode())] if token else []
+        self.peer.send(headers(1, header_block("/etcdserverpb.Watch/Watch", *login, *metadata)))
         self.read_count = 0
 
     def send(self, *requests):
         body = b"".join(message(_translated(each).SerializeToString()) for each in requests)
         self.peer.send(data(self.stream, body, is_last=False))
 
+    def responses(self):
+        return self.stage.messages(self.peer, self.stream, pb.WatchResponse)
+
     def read(self):
-        responses = self.stage.messages(self.peer, self.stream, pb.WatchResponse)
+        responses = self.responses()
         fresh, self.read_count = responses[self.read_count :], len(responses)
         return [seen(each) for each in fresh]
 
@@ -167,10 +171,8 @@ def _translated(request):
         return pb.WatchRequest(cancel_request={"watch_id": request.watch_id})
     if isinstance(request, WatchProgressRequest):
         return pb.WatchRequest(progress_request={})
-    fields = {
-        name: getattr(request, name)
-        for name in ("key", "start_revision", "watch_id", "range_end", "fragment")
-    }
+    names = "key range_end start_revision watch_id fragment prev_kv progress_notify"
+    fields = {name: getattr(request, name) for name in names.split()}
     return pb.WatchRequest(create_request=fields)
 
 
@@ -182,8 +184,8 @@ class NativeStage(WithHub, Stage):
 
 
 class GrpcStage(WithHub, EtcdStage):
-    def client(self, token=""):
-        return GrpcClient(self, token)
+    def client(self, token="", *metadata):
+        return GrpcClient(self, token, *metadata)
 
 
 def create(key=b"a", **fields):
@@ -194,4 +196,6 @@ def cancel(watch_id):
     return WatchCancelRequest(1, watch_id)
 
 
+#: The metadata by which etcd's Go client is recognized.
+GO_CLIENT = (b"client-api-version", b"3.7")
 PROGRESS = WatchProgressRequest(1)
