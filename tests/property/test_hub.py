@@ -263,7 +263,8 @@ class HubMachine(RuleBasedStateMachine):
             owed = client.watchers.pop(response.watch_id)
             if response.compact_revision:
                 assert response.header.revision == 0
-                assert max(owed.start, owed.seen + 1) < response.compact_revision
+                needed = max(owed.start, owed.seen + 1) - owed.request.prev_kv
+                assert needed < response.compact_revision
                 assert response.compact_revision <= self.stage.store.compact_revision
             else:
                 assert owed.is_canceling
@@ -330,8 +331,9 @@ class HubMachine(RuleBasedStateMachine):
         compact_revision, store.compact_revision = store.compact_revision, 0
         was = store.get_at(event.kv.key, before)
         store.compact_revision = compact_revision
-        # The previous value may be missing if its revision had been compacted when the event was sent.
-        assert event.prev_kv == was or (event.prev_kv is None and before < compact_revision)
+        # Only a watcher that starts at the compact revision may miss a previous value.
+        is_excused = owed.request.start_revision == before + 1 <= compact_revision
+        assert event.prev_kv == was or (event.prev_kv is None and is_excused)
 
     @invariant()
     def holds(self) -> None:

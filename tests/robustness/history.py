@@ -160,8 +160,8 @@ class WatchHistory:
     created: float = math.inf
     #: If nonzero, the watch was canceled because the history before this revision has been compacted.
     compact_revision: Revision = 0
-    #: The header revision of each response after ``created``. This is recorded only for watches that use a single stream
-    #: and expose every response.
+    #: The header revision of each response after ``created``. This is recorded only for watches that use a single
+    #: stream and expose every response.
     headers: list[Revision] = field(default_factory=list)
 
     @property

@@ -98,10 +98,12 @@ def check_options(watch: WatchHistory, timeline: Timeline) -> Iterator[str]:
     if watch.headers != sorted(watch.headers):
         yield f"{watch.name}: the revisions of its headers fall: {watch.headers}"
     compacted = timeline.maybe_compacted()
-    if watch.compact_revision and not watch.revision + 1 < watch.compact_revision <= compacted:
+    needed = watch.revision if request.prev_kv else watch.revision + 1
+    if watch.compact_revision and not needed < watch.compact_revision <= compacted:
         yield f"{watch.name} had {watch.revision} and was compacted at {watch.compact_revision}"
     for event in (each for record in watch.records for each in record.events):
         revision = event.kv.mod_revision
         before = timeline.state_at(revision - 1).get(event.kv.key) if request.prev_kv else None
-        if event.prev_kv != before and (event.prev_kv or revision > compacted):
+        is_excused = request.start_revision == revision <= compacted
+        if event.prev_kv != before and (event.prev_kv or not is_excused):
             yield f"{watch.name}: {event} follows {before}"

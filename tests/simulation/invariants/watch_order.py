@@ -40,7 +40,7 @@ class WatchOrder:
         self._sequence += 1
         self._require(response.sequence == self._sequence, "watch order", "a response is missing")
         if response.compact_revision:
-            is_gone = self.next_revision < response.compact_revision
+            is_gone = self.next_revision - self._request.prev_kv < response.compact_revision
             is_true = response.compact_revision <= self._reference.moments[-1].compact_revision
             self._require(is_gone and is_true, "watch order", "that history is not compacted")
             self.next_revision = response.compact_revision
@@ -90,7 +90,10 @@ class WatchOrder:
         reference, revision = self._reference, event.kv.mod_revision
         if not self._request.prev_kv:
             return event.prev_kv is None
-        if event.prev_kv is None and revision <= reference.moments[-1].compact_revision:
+        is_excused = (
+            self._request.start_revision == revision <= reference.moments[-1].compact_revision
+        )
+        if event.prev_kv is None and is_excused:
             return True
         return event.prev_kv == reference.keys[revision - 1].get(event.kv.key)
 

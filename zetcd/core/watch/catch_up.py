@@ -143,9 +143,15 @@ def _serve(hub: Hub, chosen: list[Watcher], first: Revision) -> None:
     stopped: dict[Watcher, Revision] = {}
     #: Watchers whose next revision is too large to send in one round.
     large: list[Watcher] = []
+    #: Watchers that are owed a previous value that has been compacted.
+    compacted: list[Watcher] = []
     for span, events in hits.items():
         span_composer = SpanComposer(composer, events)
         for watcher in span.watchers:
+            if span_composer.has_lost_previous(watcher):
+                stopped[watcher] = watcher.next_revision
+                compacted.append(watcher)
+                continue
             had_all_room = composer.is_unused
             chunks = span_composer.chunks(watcher)
             if not collect(hub, watcher, chunks, bytes_max):
@@ -156,6 +162,9 @@ def _serve(hub: Hub, chosen: list[Watcher], first: Revision) -> None:
                     large.append(watcher)
     for watcher in group:
         watcher.next_revision = stopped.get(watcher, reached + 1)
+    for watcher in compacted:
+        if watcher.is_in_stream:
+            cancel_compacted(hub, watcher, hub.history.compact_revision)
     for watcher in large:
         # The collection goes first, because a watcher must neither move back nor become synced during its transfer.
         if watcher.is_in_stream and flush(hub, watcher) and hub.must_catch_up(watcher):

@@ -150,15 +150,30 @@ def matches(
 class SpanComposer:
     """Encodes a watched range's events, sharing the result among watchers with the same options and position."""
 
-    __slots__ = ("_chunks", "_composer", "_events", "_first", "stopped_at")
+    __slots__ = ("_chunks", "_composer", "_events", "_first", "_lacking", "stopped_at")
 
     def __init__(self, composer: Composer, events: list[PreparedEvent]) -> None:
         self._composer = composer
         self._events = events
         self._first = events[0].revision
         self._chunks: dict[tuple[Variant, int], tuple[tuple[Chunk, ...], Revision]] = {}
+        #: The events whose previous values are compacted, or None until a watcher asks for previous values.
+        self._lacking: list[PreparedEvent] | None = None
         #: The first revision that did not fit during the latest call to `chunks`, or 0 if everything fit.
         self.stopped_at: Revision = 0
+
+    def has_lost_previous(self, watcher: Watcher) -> bool:
+        """Return whether a compaction has taken a previous value that ``watcher`` is owed."""
+        if not watcher.variant.prev_kv:
+            return False
+        lacking = self._lacking
+        if lacking is None:
+            revision = self._composer.history.compact_revision
+            lacking = self._lacking = [it for it in self._events if it.lacks_previous(revision)]
+        for event in lacking:
+            if event.is_lost_to(watcher, self._composer.history.compact_revision):
+                return True
+        return False
 
     def chunks(self, watcher: Watcher) -> tuple[Chunk, ...]:
         """Return the chunks to send to ``watcher``."""
@@ -180,6 +195,10 @@ def _dispatch_span(
     withheld: list[tuple[Watcher, tuple[Chunk, ...], int, Revision]] = []
     for watcher in span.watchers:
         watcher.fan_out = len(span.watchers)
+        if composer.has_lost_previous(watcher):
+            # The watcher becomes unsynced, and the catch-up cancels it.
+            withheld.append((watcher, (), 0, before + 1))
+            continue
         chunks = composer.chunks(watcher)
         sent = hub.deliver(watcher, chunks)
         if sent < len(chunks) or composer.stopped_at:

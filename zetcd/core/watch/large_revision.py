@@ -211,11 +211,14 @@ class LargeRevisions:
         if transfer.is_fragmented:
             fragment_bytes = options.fragment_bytes - 2 * EVENT_OVERHEAD_BYTES
             size_max = min(fragment_bytes, options.delivery_bytes_max)
-        total = 0
+        total, compact_revision = 0, hub.history.compact_revision
         for offset in range(transfer.offset, len(events)):
             event = events[offset]
             if not (key_range.contains(event.event.kv.key) and event.is_wanted(variant)):
                 continue
+            if event.is_lost_to(watcher, compact_revision):
+                cancel_compacted(hub, watcher, compact_revision)
+                break
             if watcher.collection is not None:
                 # The earlier events go first. They may use up the credit, so this step ends here.
                 is_sent = flush(hub, watcher)

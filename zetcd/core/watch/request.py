@@ -146,7 +146,7 @@ def remove_closed(hub: Hub) -> None:
 
 
 def cancel_compacted(hub: Hub, watcher: Watcher, compact_revision: Revision) -> None:
-    """Cancel a watcher whose next revision has been compacted.
+    """Cancel a watcher whose next revision, or a previous value in it, has been compacted.
 
     The client is notified, so events are never skipped silently.
     """
@@ -199,7 +199,9 @@ def _create(hub: Hub, stream: Stream, request: WatchCreateRequest, now: float) -
     # By default, start after the store's revision, which may be ahead of the batches received so far. A watch must not
     # deliver a put that was acknowledged before the client created the watch.
     first = request.start_revision or current_revision + 1
-    _add(hub, Watcher(stream, watch_id, request, first), now)
+    watcher = Watcher(stream, watch_id, request, first)
+    watcher.starts_at_compaction = first == hub.history.compact_revision
+    _add(hub, watcher, now)
 
 
 def _refusal(stream: Stream, request: WatchCreateRequest) -> str:

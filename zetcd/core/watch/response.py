@@ -17,7 +17,7 @@ from typing import Final
 
 from zetcd.common.scalars import Revision, Term
 from zetcd.core.watch.past_revisions import PastRevisions
-from zetcd.core.watch.watcher import Variant
+from zetcd.core.watch.watcher import Variant, Watcher
 from zetcd.messages.codec import encode
 from zetcd.messages.kv import Event, EventType, ResponseHeader
 from zetcd.messages.watch import WatchResponse
@@ -83,6 +83,27 @@ class PreparedEvent:
             return variant.is_put_wanted
         return variant.is_delete_wanted
 
+    def lacks_previous(self, compact_revision: Revision) -> bool:
+        """Return whether the key had a previous value that can no longer be read."""
+        return self.revision <= compact_revision and self._must_read_previous()
+
+    def _must_read_previous(self) -> bool:
+        event = self.event
+        # Version 1 means that the key was just created, so there is no previous value to read.
+        is_created = event.type is EventType.PUT and event.kv.version == 1
+        return event.prev_kv is None and not is_created
+
+    def is_lost_to(self, watcher: Watcher, compact_revision: Revision) -> bool:
+        """Return whether a compaction has taken a previous value that the watcher is owed."""
+        variant = watcher.variant
+        return (
+            variant.prev_kv
+            and self.lacks_previous(compact_revision)
+            and self.is_wanted(variant)
+            and self.revision >= watcher.next_revision
+            and not (watcher.starts_at_compaction and self.revision == watcher.start_revision)
+        )
+
     def encoded(self, variant: Variant, history: PastRevisions) -> bytes:
         """Return the event, encoded according to the watch options in ``variant``."""
         if variant.prev_kv:
@@ -96,12 +117,8 @@ class PreparedEvent:
 
     def _encode_with_prev(self, history: PastRevisions) -> bytes:
         event = self.event
-        if event.prev_kv is not None:
-            return encode(event)
         before = self.revision - 1
-        # Version 1 means that the key was just created, so there is no previous value to read.
-        is_created = event.type is EventType.PUT and event.kv.version == 1
-        if is_created or before < history.compact_revision:
+        if not self._must_read_previous() or before < history.compact_revision:
             return encode(event)
         return encode(Event(event.type, event.kv, history.get_at(event.kv.key, before)))
 
@@ -153,7 +170,7 @@ class Composer:
         fragment_bytes: int,
         free_bytes: int = sys.maxsize,
     ) -> None:
-        self._history = history
+        self.history = history
         self._raft_term = raft_term
         self._complete_revision = complete_revision
         self._chunk_bytes_max = chunk_bytes_max
@@ -194,7 +211,7 @@ class Composer:
                 self.stopped_at = revision
                 complete = revision - 1
                 break
-            body = event.encoded(variant, self._history)
+            body = event.encoded(variant, self.history)
             encoded.append(body)
             size += len(body)
             self._free_bytes -= len(body)

@@ -110,6 +110,7 @@ class Watcher:
         "pending_since",
         "progress_notify",
         "start_revision",
+        "starts_at_compaction",
         "state",
         "stream",
         "variant",
@@ -130,6 +131,9 @@ class Watcher:
         self.variant = variant_of(request)
         #: The requested start revision, or 0 to start at the first revision after the watcher is created.
         self.start_revision: Revision = request.start_revision
+        #: Whether the watcher asked to start at a revision that was already the compact revision. As in etcd, it gets
+        #: that revision's events without previous values.
+        self.starts_at_compaction = False
         #: The next revision to send to the watcher.
         self.next_revision: Revision = next_revision
         self.state = WatcherState.UNSYNCED

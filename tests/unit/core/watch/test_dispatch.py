@@ -6,7 +6,7 @@ import pytest
 
 from tests.unit.core.watch.stage import Stage, events_of
 from zetcd.messages.node import EventBatch
-from zetcd.messages.watch import WatchCreateRequest, WatchCredit
+from zetcd.messages.watch import WatchCreateRequest, WatchCredit, WatchFilter
 
 
 def watching(key: bytes = b"a", **options: float) -> Stage:
@@ -123,3 +123,30 @@ def test_a_response_cut_in_two_is_resumed_after_what_was_sent() -> None:
         stage.say(WatchCredit(1, 10, 10))
         rest += stage.settle()
         assert [revision for revision, _ in events_of(rest, 1)] == [4]
+
+
+@pytest.mark.parametrize("way", ["live", "from the store", "in parts"])
+@pytest.mark.parametrize("start_revision", [0, 3])
+def test_a_compaction_that_takes_a_previous_value_cancels_only_those_who_want_it(
+    way, start_revision
+):
+    stage = Stage(events_max=1 if way == "in parts" else 10)
+    stage.store.part_events = stage.options.events_max
+    stage.put(b"a")
+    stage.say(WatchCreateRequest(1, b"a", prev_kv=True, start_revision=start_revision))
+    stage.say(WatchCreateRequest(1, b"a"))
+    stage.say(WatchCreateRequest(1, b"new", prev_kv=True))
+    stage.say(WatchCreateRequest(1, b"a", prev_kv=True, filters=(WatchFilter.NOPUT,)))
+    stage.settle()
+    stage.commit((b"a", b"2"), (b"new", b"1"))
+    stage.store.compact_revision = 3
+    if way == "from the store":
+        stage.hub.resynchronise()
+    stage.say(WatchCreateRequest(1, b"a", prev_kv=True, start_revision=3))
+    told = [each for each in stage.settle() if not each.created]
+    assert sorted((each.watch_id, each.compact_revision, len(each.events)) for each in told) == [
+        (0, 3, 0),
+        (1, 0, 1),
+        (2, 0, 1),
+        (4, 0, 1),
+    ]
