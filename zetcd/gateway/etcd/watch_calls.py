@@ -374,13 +374,31 @@ class WatchCall(WatchSession):
         return True
 
     def revoke(self, stream: Stream, watch_id: WatchID, error: ZetcdError) -> None:
-        """Notify the client that its watcher was canceled, including the reason."""
-        self._send_end(watch_id, error, is_creation=False)
+        """Notify the client that its watcher was canceled, including the reason.
 
-    def _send_end(self, watch_id: WatchID, error: ZetcdError, *, is_creation: bool) -> None:
+        etcd's proxy shares one user's watcher with other users, and tells them of no cancellation but a compaction. It
+        is a Go client that always asks for progress and previous values, so such a watcher is also marked as compacted.
+        """
+        request = stream.watchers[watch_id].request
+        may_be_shared = request.progress_notify and request.prev_kv and is_clientv3(self.head)
+        compact_revision = stream.revision if may_be_shared else 0
+        self._send_end(watch_id, error, is_creation=False, compact_revision=compact_revision)
+
+    def _send_end(
+        self,
+        watch_id: WatchID,
+        error: ZetcdError,
+        *,
+        is_creation: bool,
+        compact_revision: Revision = 0,
+    ) -> None:
         header = self._owner.responses.header(ResponseHeader(self.stream.revision, 0))
         response = pb.WatchResponse(
-            watch_id=watch_id, created=is_creation, canceled=True, cancel_reason=reason_text(error)
+            watch_id=watch_id,
+            created=is_creation,
+            canceled=True,
+            compact_revision=compact_revision,
+            cancel_reason=reason_text(error),
         )
         self._owner.outbox.send(self.call, header + response.SerializeToString())
 

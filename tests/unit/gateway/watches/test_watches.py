@@ -8,11 +8,18 @@ from tests.doubles.backend import MemoryBackend
 from tests.unit.gateway.auth.guarded_stage import ENABLE, GRANT, SCENE
 from tests.unit.gateway.stage import MEMBERS, NODE, TERM
 from tests.unit.gateway.transport.grpc.peer import data, header_block, headers, message
-from tests.unit.gateway.watches.stage import PROGRESS, GrpcStage, NativeStage, cancel, create
+from tests.unit.gateway.watches.stage import (
+    GO_CLIENT,
+    PROGRESS,
+    GrpcStage,
+    NativeStage,
+    cancel,
+    create,
+)
 from zetcd.api.http2.frames import WINDOW_UPDATE
 from zetcd.core.apply.tables import Identity, initialise
 from zetcd.core.watch.request import REMOVALS_PER_ITERATION_MAX
-from zetcd.errors import Code
+from zetcd.errors import AuthOldRevision, Code, PermissionDenied
 from zetcd.gateway.etcd.proto import v3election_pb2
 from zetcd.gateway.native import watch_frames
 from zetcd.gateway.watches import watches
@@ -215,6 +222,23 @@ def test_a_watcher_outlives_only_an_unchanged_password(kind, first, changes, sur
     stage.run()
     assert any(each.events for each in client.read()) is survives
     assert stage.watchers_count == survives
+
+
+@pytest.mark.parametrize(
+    ("change", "error"), [(set_hash(b"2"), AuthOldRevision), (REVOKE, PermissionDenied)]
+)
+@pytest.mark.parametrize("metadata", [[GO_CLIENT], []])
+def test_a_watcher_like_the_proxys_is_revoked_in_a_form_that_it_passes_on(change, error, metadata):
+    stage = GrpcStage()
+    stage.change_users(*SCENE, GRANT, ENABLE)
+    client = stage.client(stage.token_of("al"), *metadata)
+    client.send(create(prev_kv=True, progress_notify=True), create(prev_kv=True))
+    stage.run()
+    stage.change_users(change)
+    stage.run()
+    shared, plain = client.responses()[2:]
+    assert all(each.canceled and error.text in each.cancel_reason for each in (shared, plain))
+    assert (shared.compact_revision, plain.compact_revision) == (1 if metadata else 0, 0)
 
 
 def test_watchers_are_authorized_again_in_slices_and_before_their_events():
