@@ -157,6 +157,21 @@ def test_an_election_is_observed_from_its_beginning_to_its_end(client: EtcdClien
     assert missing == (grpc.StatusCode.UNKNOWN, '"leader" field must be provided')
 
 
+def test_a_proclamation_neither_changes_the_lease_nor_creates_a_key(client: EtcdClient) -> None:
+    def proclaim(**leader) -> None:
+        request = v3election_pb2.ProclaimRequest(leader=leader, value=b"new")
+        client.call("Election.Proclaim", request, v3election_pb2.ProclaimResponse)
+
+    request = v3election_pb2.CampaignRequest(name=b"kept", lease=grant(client))
+    won = client.call("Election.Campaign", request, v3election_pb2.CampaignResponse).leader
+    for lease in (0, grant(client)):
+        proclaim(key=won.key, rev=won.rev, lease=lease)
+        assert [(kv.value, kv.lease) for kv in get(client, won.key).kvs] == [(b"new", won.lease)]
+    unknown = refusal(lambda: proclaim(key=b"kept/gone"))
+    assert unknown == (grpc.StatusCode.UNKNOWN, "election: not leader")
+    assert not get(client, b"kept/gone").kvs
+
+
 @pytest.mark.parametrize("is_linearizable", [False, True])
 def test_members_are_listed(
     client: EtcdClient, etcd_cluster: Cluster, is_linearizable: bool

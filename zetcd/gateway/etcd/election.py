@@ -8,7 +8,7 @@ from __future__ import annotations
 from collections.abc import Generator
 from typing import cast
 
-from zetcd.errors import ElectionNoLeader, ElectionNotLeader, LeaderFieldMissing
+from zetcd.errors import ElectionNoLeader, ElectionNotLeader, KeyNotFound, LeaderFieldMissing
 from zetcd.gateway.etcd.lock import (
     acquire,
     is_created_at,
@@ -50,7 +50,11 @@ def proclaim(
     if not request.HasField("leader"):
         raise LeaderFieldMissing
     leader = request.leader
-    response = yield from replace_value(leader.key, leader.rev, request.value, leader.lease)
+    try:
+        response = yield from replace_value(leader.key, leader.rev, request.value)
+    except KeyNotFound:
+        # A leader key without a revision matches a key that does not exist.
+        raise ElectionNotLeader from None
     if not response.succeeded:
         raise ElectionNotLeader
     answer = pb.ProclaimResponse(header=responses.header_message(response.header))

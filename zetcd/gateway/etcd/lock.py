@@ -95,10 +95,10 @@ def leave_queue(prefix: bytes, key: bytes, revision: Revision) -> TxnRequest:
 
 
 def replace_value(
-    key: bytes, revision: Revision, value: bytes, lease: LeaseID
+    key: bytes, revision: Revision, value: bytes
 ) -> Generator[Step, Outcome, TxnResponse]:
-    """Update the key to ``value`` if its create revision is still ``revision``."""
-    txn = TxnRequest((is_created_at(key, revision),), (PutRequest(key, value, lease),))
+    """Update the key to ``value`` if its create revision is still ``revision``. The key keeps its lease."""
+    txn = TxnRequest((is_created_at(key, revision),), (PutRequest(key, value, ignore_lease=True),))
     return cast(TxnResponse, (yield txn))
 
 
@@ -159,7 +159,7 @@ def _wait_for_turn(
     """
     header = place.header
     if value is not None and value != place.value:
-        replaced = yield from replace_value(place.key, place.revision, value, place.lease)
+        replaced = yield from replace_value(place.key, place.revision, value)
         if not replaced.succeeded:
             return None
         header = replaced.header
