@@ -180,6 +180,9 @@ def _string(block: bytes, position: int) -> tuple[bytes, int]:
 
 # --- encoding -----------------------------------------------------------------------------------
 
+#: A table size update to 0. A peer that lowers its table's limit expects an update at the start of the next header
+#: block, even if the table is empty (RFC 9113 §4.3.1). This one satisfies every limit.
+NO_TABLE: Final = b"\x20"
 _STATUS_INDEXED: Final = {200: b"\x88", 400: b"\x8c", 404: b"\x8d"}
 _STATUS_NAME_INDEX: Final = 8
 

@@ -48,7 +48,7 @@ from zetcd.api.http2.frames import (
     unpack_number,
     unpack_settings,
 )
-from zetcd.api.http2.hpack import HeaderDecoder, pack_field
+from zetcd.api.http2.hpack import NO_TABLE, HeaderDecoder, pack_field
 from zetcd.api.http2.message import PREFIX, PREFIX_BYTES, BadMessage, take_message
 from zetcd.errors import Code
 
@@ -193,6 +193,8 @@ class Connection:
         self._streams[stream_id] = _Stream(self._stream_send_window)
         block = self._head + pack_field(b":path", path.encode()) + self._common_headers
         block += b"".join(pack_field(k.encode(), v.encode()) for k, v in metadata.items())
+        if stream_id == 1:
+            block = NO_TABLE + block
         for start in range(0, len(block), FRAME_PAYLOAD_BYTES_MAX):
             part = block[start : start + FRAME_PAYLOAD_BYTES_MAX]
             is_last = start + len(part) == len(block)

@@ -97,6 +97,9 @@ class QuickClient:
             "user-agent": f"zetcdctl/{__version__}",
         }
         block = b"".join(b"\0" + _literal(name) + _literal(text) for name, text in fields.items())
+        if self._stream_id == 1:
+            # Give up the server's header table, which satisfies any limit that it sets.
+            block = b"\x20" + block
         message = len(request).to_bytes(5) + request
         self._output += _frame(_HEADERS, _END_HEADERS, self._stream_id, block)
         self._output += _frame(_DATA, _END_STREAM, self._stream_id, message)

@@ -10,7 +10,8 @@ from collections.abc import Mapping
 from enum import IntEnum
 from typing import Final
 
-from zetcd.api.http2.frames import FRAME_PAYLOAD_BYTES_MAX, PREFACE, WINDOW_BYTES_DEFAULT
+from zetcd.api.http2.frames import FRAME_PAYLOAD_BYTES_MAX, HEADERS, PREFACE, WINDOW_BYTES_DEFAULT, pack_frame
+from zetcd.api.http2.hpack import NO_TABLE
 from zetcd.common.token_bucket import TokenBucket
 from zetcd.gateway.transport.grpc.events import Event
 from zetcd.gateway.transport.grpc.head import Method
@@ -165,6 +166,8 @@ class Connection:
         self.acks: list[bytes] = []
         self.acks_since = 0.0
         self.output_bytes = 0
+        #: Whether the client has lowered its header table's limit since the last header block was sent.
+        self.owes_table_size = False
         self.send_window = WINDOW_BYTES_DEFAULT
         self.stream_send_window = WINDOW_BYTES_DEFAULT
         #: Maximum outgoing DATA payload size, which is the unit of fair scheduling. Never exceeds the peer's limit.
@@ -233,6 +236,13 @@ class Connection:
         """Queue output that is not subject to flow control."""
         self.output.append(frame)
         self.output_bytes += len(frame)
+
+    def put_headers(self, flags: int, stream_id: int, block: bytes) -> None:
+        """Queue a header block, preceded by a table size update if one is due."""
+        if self.owes_table_size:
+            self.owes_table_size = False
+            block = NO_TABLE + block
+        self.put(pack_frame(HEADERS, flags, stream_id, block))
 
 
 class Protocol(IntEnum):

@@ -31,6 +31,7 @@ from zetcd.api.http2.frames import (
     SETTINGS,
     SETTINGS_ACK,
     SETTINGS_ENABLE_PUSH,
+    SETTINGS_HEADER_TABLE_SIZE,
     SETTINGS_INITIAL_WINDOW_SIZE,
     SETTINGS_MAX_CONCURRENT_STREAMS,
     SETTINGS_MAX_FRAME_SIZE,
@@ -44,6 +45,7 @@ from zetcd.api.http2.frames import (
     unpack_number,
     unpack_settings,
 )
+from zetcd.api.http2.hpack import TABLE_BYTES_AGREED
 from zetcd.api.http2.message import PREFIX_BYTES, BadMessage, take_message
 from zetcd.errors import Code
 from zetcd.gateway.transport.grpc.connection import Connection
@@ -319,7 +321,7 @@ def _refuse_request(
         if flags & END_STREAM:
             _end_request(connection, stream)
         return
-    connection.put(pack_frame(HEADERS, END_HEADERS | END_STREAM, stream_id, refusal.block))
+    connection.put_headers(END_HEADERS | END_STREAM, stream_id, refusal.block)
     if not flags & END_STREAM:
         reset(connection, stream_id, ErrorCode.NO_ERROR)
 
@@ -484,6 +486,8 @@ def _receive_settings(connection: Connection, flags: int, stream_id: int, payloa
     for key, value in settings:
         if key == SETTINGS_INITIAL_WINDOW_SIZE:
             _resize_windows(connection, value)
+        elif key == SETTINGS_HEADER_TABLE_SIZE and value < TABLE_BYTES_AGREED:
+            connection.owes_table_size = True
         elif key == SETTINGS_MAX_FRAME_SIZE:
             # The value is validated but not used, because the server never sends frames larger than the default size.
             if not FRAME_PAYLOAD_BYTES_MAX <= value <= 0xFF_FFFF:

@@ -71,6 +71,7 @@ def respond_unary(connection: Connection, stream: Stream, message: bytes) -> Non
     size = len(message) + PREFIX_BYTES
     if (
         stream.has_headers
+        or connection.owes_table_size
         or size > connection.payload_bytes_max
         or size > stream.send_window
         or size > connection.send_window
@@ -122,7 +123,7 @@ def respond_non_grpc(connection: Connection, stream: Stream) -> None:
     """Respond to a non-gRPC request once it has been fully received."""
     assert stream.non_grpc_body is not None
     block, body = stream.non_grpc_body
-    connection.put(pack_frame(HEADERS, END_HEADERS, stream.id, block))
+    connection.put_headers(END_HEADERS, stream.id, block)
     stream.has_headers = True
     stream.has_trailers = True
     _enqueue(connection, stream, body)
@@ -132,7 +133,7 @@ def respond_non_grpc(connection: Connection, stream: Stream) -> None:
 
 def begin_response(connection: Connection, stream: Stream, block: bytes) -> None:
     """Send the headers of a plain HTTP response."""
-    connection.put(pack_frame(HEADERS, END_HEADERS, stream.id, block))
+    connection.put_headers(END_HEADERS, stream.id, block)
     stream.has_headers = connection.has_responded = True
 
 
@@ -155,7 +156,7 @@ def end_response(connection: Connection, stream: Stream) -> None:
 def _send_end(connection: Connection, stream: Stream) -> None:
     """Send the final frame of a stream whose queue is empty."""
     if stream.trailers:
-        connection.put(pack_frame(HEADERS, _OK_END_FLAGS, stream.id, stream.trailers))
+        connection.put_headers(_OK_END_FLAGS, stream.id, stream.trailers)
     else:
         connection.put(pack_frame(DATA, END_STREAM, stream.id, b""))
     connection.has_responded = True
@@ -221,7 +222,7 @@ def send_headers(connection: Connection, stream: Stream) -> None:
     """Send the response headers, unless they have already been sent."""
     if not stream.has_headers:
         stream.has_headers = True
-        connection.put(pack_frame(HEADERS, END_HEADERS, stream.id, RESPONSE_HEADERS))
+        connection.put_headers(END_HEADERS, stream.id, RESPONSE_HEADERS)
         connection.has_responded = True
 
 
