@@ -167,13 +167,12 @@ class SpanComposer:
         if not watcher.variant.prev_kv:
             return False
         lacking = self._lacking
+        if lacking is not None and not lacking:
+            return False
+        revision = self._composer.history.compact_revision
         if lacking is None:
-            revision = self._composer.history.compact_revision
             lacking = self._lacking = [it for it in self._events if it.lacks_previous(revision)]
-        for event in lacking:
-            if event.is_lost_to(watcher, self._composer.history.compact_revision):
-                return True
-        return False
+        return any(it.is_lost_to(watcher, revision) for it in lacking)
 
     def chunks(self, watcher: Watcher) -> tuple[Chunk, ...]:
         """Return the chunks to send to ``watcher``."""
