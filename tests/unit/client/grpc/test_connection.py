@@ -5,15 +5,19 @@ The server is tested separately against other clients.
 
 from __future__ import annotations
 
+import hpack
 import pytest
 
 from tests.unit.client.grpc.server import BIDI, STREAM, UNARY, Pair
+from tests.unit.gateway.transport.grpc.peer import parse
 from zetcd.api.http2.codes import ConnectionFault, ErrorCode
 from zetcd.api.http2.frames import (
     END_HEADERS,
     END_STREAM,
     HEADERS,
     PING,
+    PREFACE,
+    SETTINGS_HEADER_TABLE_SIZE,
     SETTINGS_MAX_CONCURRENT_STREAMS,
     pack_frame,
     pack_goaway,
@@ -51,6 +55,18 @@ def test_a_call_and_its_answer() -> None:
         CallEnded(stream_id, GrpcStatus(Code.OK)),
     ]
     assert not pair.client.is_busy
+
+
+def test_calls_suit_a_server_without_a_header_table() -> None:
+    client = Connection(authority="h:1", scheme="http", agent="test/1")
+    client.receive(pack_settings({SETTINGS_HEADER_TABLE_SIZE: 0}))
+    for path in (UNARY, STREAM):
+        client.call(path, b"", {})
+    decoder = hpack.Decoder()
+    decoder.max_allowed_table_size = 0
+    frames = parse(bytes(client.output).removeprefix(PREFACE))
+    blocks = [dict(decoder.decode(each.payload)) for each in frames if each.kind == HEADERS]
+    assert [each[":path"] for each in blocks] == [UNARY, STREAM]
 
 
 def test_messages_larger_than_every_window_arrive_whole() -> None:

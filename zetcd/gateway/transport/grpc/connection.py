@@ -10,7 +10,13 @@ from collections.abc import Mapping
 from enum import IntEnum
 from typing import Final
 
-from zetcd.api.http2.frames import FRAME_PAYLOAD_BYTES_MAX, HEADERS, PREFACE, WINDOW_BYTES_DEFAULT, pack_frame
+from zetcd.api.http2.frames import (
+    FRAME_PAYLOAD_BYTES_MAX,
+    HEADERS,
+    PREFACE,
+    WINDOW_BYTES_DEFAULT,
+    pack_frame,
+)
 from zetcd.api.http2.hpack import NO_TABLE
 from zetcd.common.token_bucket import TokenBucket
 from zetcd.gateway.transport.grpc.events import Event

@@ -39,7 +39,6 @@ from zetcd.api.http2.frames import (
     WINDOW_BYTES_DEFAULT,
     WINDOW_BYTES_MAX,
     WINDOW_UPDATE,
-    pack_frame,
     pack_settings,
     pack_window_update,
     unpack_number,

@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import hpack
 import pytest
 
 from tests.doubles.clock import ManualClock
@@ -22,6 +23,7 @@ from zetcd.api.http2.frames import (
     END_STREAM,
     HEADERS,
     RST_STREAM,
+    SETTINGS_HEADER_TABLE_SIZE,
     SETTINGS_INITIAL_WINDOW_SIZE,
     pack_rst_stream,
     pack_settings,
@@ -48,6 +50,28 @@ def opened(peer: Peer, *stream_ids: int, path: str = SERVER_STREAM.path) -> list
 
 def shape(frames: list[Frame]) -> list[tuple[int, int, int]]:
     return [(frame.stream_id, frame.kind, len(frame.payload)) for frame in frames]
+
+
+@pytest.mark.parametrize("size", [0, 4_095])
+@pytest.mark.parametrize("block", ["response", "error", "trailers", "refusal"])
+def test_the_next_header_block_confirms_a_smaller_table(block, size) -> None:
+    peer = Peer()
+    (token,) = opened(peer, 1, path=SERVER_STREAM.path if block == "trailers" else UNARY.path)
+    if block == "trailers":
+        peer.transport.send(token, b"hello")
+        peer.take()
+    peer.send(pack_settings({SETTINGS_HEADER_TABLE_SIZE: size}))
+    if block == "response":
+        peer.transport.respond_unary(token, b"hello")
+    elif block == "refusal":
+        peer.send(call(3, path="/t.T/Unknown"))
+    else:
+        peer.transport.finish(token, GrpcStatus(Code.ABORTED))
+    # This decoder rejects a block after which its table is larger than allowed.
+    decoder = hpack.Decoder()
+    decoder.max_allowed_table_size = size
+    fields = [decoder.decode(each.payload) for each in peer.take() if each.kind == HEADERS]
+    assert "grpc-status" in dict(fields[-1])
 
 
 def test_an_answer_is_headers_message_and_trailers() -> None:
