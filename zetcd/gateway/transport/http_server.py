@@ -37,6 +37,12 @@ class HttpServer(SocketServer[HttpEvent]):
         is_framed = self.transport.is_web_socket(number)
         return WEB_SOCKET_SLICE_BYTES if is_framed else self.read_bytes_max
 
+    def input_ended(self, number: int) -> None:
+        """Notify the transport that a client has closed its sending half."""
+        assert isinstance(self.transport, HttpTransport)
+        self.transport.end_input(number, self._loop.time())
+        self.wake()
+
     def close_seconds_max(self) -> float:
         """Allow the usual pause, because ``Connection: close`` is an ordinary way to end a response."""
         assert isinstance(self.transport, HttpTransport)
@@ -62,3 +68,11 @@ class _HttpConnection(SocketConnection[HttpEvent]):
     def __init__(self, server: HttpServer, listener_kind: ListenerKind) -> None:
         super().__init__(server)
         self.listener_kind = listener_kind
+
+    def eof_received(self) -> bool:
+        """Keep the socket open for the responses. The event loop cannot do that for TLS."""
+        if not self.number or self.socket.get_extra_info("ssl_object") is not None:
+            return False
+        assert isinstance(self._server, HttpServer)
+        self._server.input_ended(self.number)
+        return True

@@ -131,7 +131,12 @@ class StreamSocket(asyncio.Transport):
         if "content-length" not in names and pseudo[":method"] not in ("GET", "HEAD", "OPTIONS"):
             headers.append(("transfer-encoding", "chunked"))
         try:
-            request = h11.Request(method=pseudo[":method"], target=pseudo[":path"], headers=headers)
+            # The fields were decoded as Latin-1, and h11 would encode them as ASCII.
+            request = h11.Request(
+                method=pseudo[":method"].encode("latin-1"),
+                target=pseudo[":path"].encode("latin-1"),
+                headers=[(name.encode(), value.encode("latin-1")) for name, value in headers],
+            )
             return self._machine.send(request) or b""
         except h11.LocalProtocolError as error:
             self._refuse(f"malformed request: {error}\n")

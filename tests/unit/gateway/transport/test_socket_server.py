@@ -7,6 +7,7 @@ import contextlib
 import socket
 from collections.abc import Sequence
 
+import pytest
 import uvloop
 
 from tests.unit.gateway.transport.http.browser import PING, UPGRADE, Browser, masked, request_of
@@ -93,6 +94,32 @@ def test_a_failure_of_the_system_in_one_turn_does_not_end_all_turns() -> None:
         return data
 
     assert uvloop.run(main()).startswith(b"HTTP/1.1 200 OK\r\n")
+
+
+@pytest.mark.parametrize("count", [0, 1, 2])
+def test_a_client_that_closes_its_sending_half_gets_its_answers_and_then_the_end(count) -> None:
+    large = ANSWER._replace(body=bytes(3_000_000))
+
+    async def main() -> bytes:
+        application = Application()
+        server, transport, listener = await started(application, HttpOptions(handshake_timeout=600))
+        reader, writer = await asyncio.open_connection(*listener.getsockname())
+        writer.write(REQUEST * count + b"GET /unfinished")
+        writer.write_eof()
+        async with asyncio.timeout(PATIENCE_SECONDS):
+            for _ in range(count):
+                request = await application.requests.get()
+                while not transport._connections[1].has_input_ended:  # noqa: ASYNC110  # no event
+                    await asyncio.sleep(0.01)
+                transport.respond(request.token, large)
+                server.flush()
+            data = await reader.read()
+        assert transport.connection_count == 0
+        await end(server, writer)
+        return data
+
+    data = uvloop.run(main())
+    assert (data.count(b"200 OK"), data.count(0)) == (count, count * len(large.body))
 
 
 def test_an_answer_outside_of_a_turn_sets_the_timer_that_it_makes_necessary() -> None:

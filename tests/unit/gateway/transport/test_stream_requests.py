@@ -76,6 +76,11 @@ def test_an_endpoint_is_served() -> None:
     assert "connection" not in headers
 
 
+def test_a_header_may_hold_any_byte_that_http_allows() -> None:
+    assert ask("-H", "cookie: name=Zoë", "/version")[::2] == (200, VERSION)
+    assert ask("--request-target", "/zoë", "/")[0] == 400
+
+
 def test_a_large_answer_is_paced() -> None:
     status, headers, body = ask("/metrics")
     assert (status, int(headers["content-length"])) == (200, len(LARGE.body))

@@ -101,6 +101,8 @@ class HttpConnection:
         #: The time at which the request's first byte arrived or the previous response was sent.
         self.since = shared.now
         self.is_reading = False
+        #: Whether the client has closed its sending half.
+        self.has_input_ended = False
         self.output: deque[bytes | memoryview] = deque()
         self.output_bytes = 0
         #: The current request's translation jobs, each paired with its memory usage.

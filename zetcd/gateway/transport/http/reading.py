@@ -112,8 +112,23 @@ def continue_reading(connection: HttpConnection) -> None:
         fail(connection, error)
     finally:
         connection.is_reading = False
+    if connection.has_input_ended:
+        _close_unless_answering(connection)
     if not connection.is_closed:
         connection.set_timer()
+
+
+def _close_unless_answering(connection: HttpConnection) -> None:
+    """Close a connection whose input has ended, unless a complete request still awaits its response.
+
+    A client that has left looks the same, so a running call is canceled. It must not write or take a lock later.
+    """
+    exchange = connection.exchange
+    if exchange is not None:
+        if exchange.has_ended and (exchange.binding is None or exchange.is_finished):
+            return
+        on_disconnect(connection)
+    connection.close()
 
 
 def _is_read_by_h11(connection: HttpConnection) -> bool:

@@ -116,6 +116,14 @@ class HttpTransport:
             receive(connection, data)
         return None
 
+    def end_input(self, number: int, now: float) -> None:
+        """Record that a client has closed its sending half. The connection closes once nothing is left to send."""
+        self._shared.now = now
+        connection = self._connections.get(number)
+        if connection is not None:
+            connection.has_input_ended = True
+            continue_reading(connection)
+
     def is_connected(self, number: int) -> bool:
         """Return whether a connection is open."""
         return number in self._connections

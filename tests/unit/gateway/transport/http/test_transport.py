@@ -91,6 +91,15 @@ def test_a_client_that_leaves() -> None:
     assert browser.transport.stream_count == 0
 
 
+@pytest.mark.parametrize("is_stream", [False, True])
+def test_a_call_is_canceled_when_its_client_stops_sending(is_stream) -> None:
+    browser = Browser()
+    call = browser.open("/v3/watch") if is_stream else browser.call("/v3/kv/range")
+    browser.transport.end_input(browser.number, 0.0)
+    (closed,) = endings(browser.listen())
+    assert (closed.token, closed.ending, browser.is_closed) == (call.token, CloseReason.LOST, True)
+
+
 def test_when_too_much_waits_the_largest_goes() -> None:
     browser = Browser(process_queue_bytes_max=1000)
     opened = browser.open("/v3/watch")
