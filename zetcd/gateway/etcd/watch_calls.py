@@ -46,7 +46,7 @@ from zetcd.gateway.watches.watches import Watches
 from zetcd.messages.client import WATCH_CREDIT_INITIAL
 from zetcd.messages.codec import decoder_of
 from zetcd.messages.kv import Event, ResponseHeader
-from zetcd.messages.watch import WatchCancelRequest, WatchProgressRequest
+from zetcd.messages.watch import WatchCancelRequest, WatchCreateRequest, WatchProgressRequest
 
 #: The id of the single stream in each session.
 STREAM: Final = 1
@@ -212,6 +212,12 @@ def _split(revisions: list[_EncodedRevision], watch_id: WatchID) -> list[bytes]:
     return messages
 
 
+def _may_be_proxy(head: Head, request: WatchCreateRequest) -> bool:
+    """Return whether a watcher looks like those of ``etcd grpc-proxy``, whose Go client omits its usual metadata."""
+    is_go = (head.get("user-agent") or "").startswith("grpc-go/")
+    return is_go and request.progress_notify and request.prev_kv and not is_clientv3(head)
+
+
 class WatchCall(WatchSession):
     """The watch session for a single Watch call."""
 
@@ -259,7 +265,10 @@ class WatchCall(WatchSession):
             return None
         kind = request.WhichOneof("request_union")
         if kind == "create_request":
-            return watch_create_request(request.create_request, STREAM)
+            create = watch_create_request(request.create_request, STREAM)
+            if not self.stream.is_known and _may_be_proxy(self.head, create):
+                self.stream.needs_whole = False
+            return create
         if kind == "cancel_request":
             return WatchCancelRequest(STREAM, request.cancel_request.watch_id)
         return WatchProgressRequest(STREAM) if kind == "progress_request" else None
@@ -376,11 +385,10 @@ class WatchCall(WatchSession):
     def revoke(self, stream: Stream, watch_id: WatchID, error: ZetcdError) -> None:
         """Notify the client that its watcher was canceled, including the reason.
 
-        etcd's proxy shares one user's watcher with other users, and tells them of no cancellation but a compaction. It
-        is a Go client that always asks for progress and previous values, so such a watcher is also marked as compacted.
+        etcd's proxy shares one user's watcher with other users, and tells them of no cancellation but a compaction, so
+        its watchers are also marked as compacted.
         """
-        request = stream.watchers[watch_id].request
-        may_be_shared = request.progress_notify and request.prev_kv and is_clientv3(self.head)
+        may_be_shared = _may_be_proxy(self.head, stream.watchers[watch_id].request)
         compact_revision = stream.revision if may_be_shared else 0
         self._send_end(watch_id, error, is_creation=False, compact_revision=compact_revision)
 

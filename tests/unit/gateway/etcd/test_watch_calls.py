@@ -6,7 +6,7 @@ from dataclasses import replace
 
 import pytest
 
-from tests.unit.gateway.watches.stage import GO_CLIENT, GrpcStage, NativeStage, create
+from tests.unit.gateway.watches.stage import GO_AGENT, GO_CLIENT, GrpcStage, NativeStage, create
 from zetcd.errors import Code
 from zetcd.gateway.etcd.outbox import ITERATION_WORK_MAX
 from zetcd.messages.kv import DeleteRangeRequest, PutRequest
@@ -110,6 +110,12 @@ def test_a_client_that_joins_fragments_gets_a_revision_of_any_size(metadata, ask
     client = after_a_large_deletion(*metadata, size=1_000, fragment=asks)
     shape = [(len(each.events), each.fragment) for each in client.responses()[1:]]
     assert shape == [(1, True)] * 9 + [(1, False)]
+
+
+@pytest.mark.parametrize("is_proxy", [False, True])
+def test_a_go_program_without_clientv3s_metadata_gets_fragments_only_as_the_proxy(is_proxy):
+    client = after_a_large_deletion(GO_AGENT, size=500, progress_notify=is_proxy)
+    assert client.responses()[1].fragment is is_proxy
 
 
 def test_the_native_protocol_is_not_split():

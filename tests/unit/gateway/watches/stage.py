@@ -198,4 +198,6 @@ def cancel(watch_id):
 
 #: The metadata by which etcd's Go client is recognized.
 GO_CLIENT = (b"client-api-version", b"3.7")
+#: All that etcd's proxy says about itself.
+GO_AGENT = (b"user-agent", b"grpc-go/1.80.0")
 PROGRESS = WatchProgressRequest(1)

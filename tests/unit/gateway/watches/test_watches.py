@@ -9,6 +9,7 @@ from tests.unit.gateway.auth.guarded_stage import ENABLE, GRANT, SCENE
 from tests.unit.gateway.stage import MEMBERS, NODE, TERM
 from tests.unit.gateway.transport.grpc.peer import data, header_block, headers, message
 from tests.unit.gateway.watches.stage import (
+    GO_AGENT,
     GO_CLIENT,
     PROGRESS,
     GrpcStage,
@@ -227,7 +228,7 @@ def test_a_watcher_outlives_only_an_unchanged_password(kind, first, changes, sur
 @pytest.mark.parametrize(
     ("change", "error"), [(set_hash(b"2"), AuthOldRevision), (REVOKE, PermissionDenied)]
 )
-@pytest.mark.parametrize("metadata", [[GO_CLIENT], []])
+@pytest.mark.parametrize("metadata", [[GO_AGENT], [GO_AGENT, GO_CLIENT], []])
 def test_a_watcher_like_the_proxys_is_revoked_in_a_form_that_it_passes_on(change, error, metadata):
     stage = GrpcStage()
     stage.change_users(*SCENE, GRANT, ENABLE)
@@ -238,7 +239,7 @@ def test_a_watcher_like_the_proxys_is_revoked_in_a_form_that_it_passes_on(change
     stage.run()
     shared, plain = client.responses()[2:]
     assert all(each.canceled and error.text in each.cancel_reason for each in (shared, plain))
-    assert (shared.compact_revision, plain.compact_revision) == (1 if metadata else 0, 0)
+    assert (shared.compact_revision, plain.compact_revision) == (int(metadata == [GO_AGENT]), 0)
 
 
 def test_watchers_are_authorized_again_in_slices_and_before_their_events():
