@@ -318,6 +318,8 @@ def _note(history: WatchHistory, response: WatchResponse) -> None:
         history.created = now
         history.start_revision = history.start_revision or revision + 1
     else:
+        if history.may_be_released and response.events:
+            revision = min(revision, response.events[-1].kv.mod_revision)
         history.records.append(WatchRecord(now, revision, response.events))
 
 

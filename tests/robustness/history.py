@@ -163,6 +163,8 @@ class WatchHistory:
     #: The header revision of each response after ``created``. This is recorded only for watches that use a single
     #: stream and expose every response.
     headers: list[Revision] = field(default_factory=list)
+    #: Whether the member may run an earlier release, whose headers skip ahead and which omits compacted values.
+    may_be_released: bool = False
 
     @property
     def revision(self) -> Revision:
@@ -180,6 +182,8 @@ class History:
     watches: list[WatchHistory] = field(default_factory=list)
     #: Short-lived watchers with random options.
     short_watches: list[WatchHistory] = field(default_factory=list)
+    #: Whether a member runs, or has run, an earlier release.
+    has_earlier_release: bool = False
 
     def count(self, outcome: Outcome) -> int:
         return sum(each.outcome is outcome for each in self.operations)

@@ -229,6 +229,7 @@ class _Round:
         """Start the varied clients, and let them run against the healthy cluster for a while."""
         cluster = stage.cluster
         ports = {node.name: node.client_port for node in cluster.nodes}
+        stage.load.history.has_earlier_release = bool(self._fault.release)
         clients = VariedClients(stage.load.history, stage.load.members, ports, self._report.seed)
         clients.spared.update(self._fault.spared)
         stage.load.start_varied(clients)

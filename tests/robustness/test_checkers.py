@@ -533,6 +533,9 @@ def test_only_a_watch_behind_a_compaction_is_ended_by_it() -> None:
     assert not wrong_options(behind, COMPACTION)
     assert wrong_options(behind)
     assert wrong_options(level, COMPACTION)
+    wants_previous = a_short_watch(start=3, prev_kv=True)
+    wants_previous.compact_revision = 3
+    assert not wrong_options(wants_previous, COMPACTION)
 
 
 # --- revisions ----------------------------------------------------------------------------------------

@@ -200,6 +200,7 @@ class VariedClients:
         member = self._names[caller.endpoint]
         name = f"{request} at {member}, {'native' if caller.is_native else 'gRPC'}"
         watch = WatchHistory(name, PREFIX, request.start_revision, request=request, member=member)
+        watch.may_be_released = self._history.has_earlier_release
         watch.invoked = time.monotonic()
         await caller.watch(watch, draws.rng.choice((0.0, 0.05, 0.3)))
         if watch.created <= time.monotonic():

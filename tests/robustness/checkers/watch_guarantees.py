@@ -104,6 +104,8 @@ def check_options(watch: WatchHistory, timeline: Timeline) -> Iterator[str]:
     for event in (each for record in watch.records for each in record.events):
         revision = event.kv.mod_revision
         before = timeline.state_at(revision - 1).get(event.kv.key) if request.prev_kv else None
-        is_excused = request.start_revision == revision <= compacted
+        is_excused = revision <= compacted and (
+            watch.may_be_released or revision == request.start_revision
+        )
         if event.prev_kv != before and (event.prev_kv or not is_excused):
             yield f"{watch.name}: {event} follows {before}"

@@ -144,6 +144,7 @@ class DeviceTrouble(Fault):
 
     def _serve_with_previous_release(self, stage: Stage, node: Node, incident: Incident) -> None:
         stage.bystanders.leave(node.name)
+        stage.load.history.has_earlier_release = True
         current, node.system = node.system, release(PREVIOUS_RELEASE)
         self.heal(stage)
         node.system = current

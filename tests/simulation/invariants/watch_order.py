@@ -24,7 +24,8 @@ _FILTER_OF: Final = {EventType.PUT: WatchFilter.NOPUT, EventType.DELETE: WatchFi
 class WatchOrder:
     """Compares each of a watcher's responses with the reference history."""
 
-    def __init__(self, reference: Reference, call: Call) -> None:
+    def __init__(self, reference: Reference, call: Call, *, is_released: bool) -> None:
+        self._is_released = is_released
         self._reference = reference
         self._call = call
         self._request = call.request
@@ -90,10 +91,13 @@ class WatchOrder:
         reference, revision = self._reference, event.kv.mod_revision
         if not self._request.prev_kv:
             return event.prev_kv is None
-        is_excused = (
-            self._request.start_revision == revision <= reference.moments[-1].compact_revision
-        )
-        if event.prev_kv is None and is_excused:
+        # The previous release omits any compacted value.
+        may_omit = self._is_released or revision == self._request.start_revision
+        if (
+            event.prev_kv is None
+            and may_omit
+            and revision <= reference.moments[-1].compact_revision
+        ):
             return True
         return event.prev_kv == reference.keys[revision - 1].get(event.kv.key)
 
