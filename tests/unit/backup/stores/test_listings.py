@@ -137,7 +137,7 @@ def test_the_write_check_tells_an_empty_bucket_from_failing_listings(bucket):
 
 
 def operator_would_bootstrap(tmp_path):
-    command = [sys.executable, "-c", LIST_ARCHIVE, tmp_path / "found", URL, ""]
+    command = [sys.executable, "-c", LIST_ARCHIVE, tmp_path / "found", URL, "", ""]
     done = subprocess.run(command, check=False)
     return done.returncode == 0 and not json.loads((tmp_path / "found").read_text())
 
