@@ -112,3 +112,17 @@ def test_the_job_runs_the_newer_release_if_the_volumes_were_last_used_by_an_olde
     run.edit(restore=undo)
     (job,) = actions_until(run, kind=a.CreateJob)
     assert job.template.version == "0.4.0"
+
+
+def test_the_leader_runs_until_the_other_members_have_ended():
+    run, _, undo = after_a_restore()
+    run.edit(restore=undo)
+    run_until(run, lambda: run.model.record.survivor)
+    leader = run.model.record.survivor
+    for _ in range(40):
+        members = {name for name, pod in run.model.pods.items() if not pod.restore}
+        run.performed.clear()
+        run.one_pass()
+        if any(isinstance(e, a.DeletePod) and e.pod.name == leader for e in run.performed):
+            break
+    assert members == {leader}

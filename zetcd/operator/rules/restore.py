@@ -227,7 +227,9 @@ def force_survivor(cluster: Cluster) -> Step | None:
             State.RESTORING, text, cluster.save(survivor="")
         )
     members = [each for each in cluster.world.pods if not each.restore]
-    if stopping := stop_all(cluster, State.RESTORING, members):
+    # An elected survivor stops last. It would hand over to a member that accepts writes at its own URL.
+    followers = [each for each in members if record.outdated_by and each.name != record.survivor]
+    if stopping := stop_all(cluster, State.RESTORING, followers or members):
         return stopping
     if job is None:
         return _start_forcing(cluster, claim)
