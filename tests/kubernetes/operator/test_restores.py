@@ -1,6 +1,7 @@
 """Checks that the operator recovers data from the archive, retained volumes, a survivor or a snapshot."""
 
 import json
+import re
 import time
 from datetime import UTC, datetime
 
@@ -48,7 +49,14 @@ def test_two_restores_to_a_second_and_their_undo(main, namespace, writer):
     assert revision_of(main) > revision
     client.check(main.endpoints)
 
-    status = restored(main, lambda: main.edit(restore={"id": "oops-again", "at": at, "from": None}))
+    # The undo has started a new history, which begins after that second.
+    main.edit(restore={"id": "too-early", "at": at, "from": None})
+    refused = main.await_state("Stuck", "is too early")
+    first, _ = re.findall(
+        rf"^cluster ({refused['clusterId']}-\w+)", main.type(refused["next"]), re.MULTILINE
+    )
+    again = {"id": "oops-again", "from": {"cluster": first}}
+    status = restored(main, lambda: main.edit(restore=again))
     assert value(main, "greeting") == "before"
     restored(main, lambda: main.type(status["keptVolumes"][0]["command"]))
     assert value(main, "greeting") == "after"

@@ -7,7 +7,7 @@ from tests.simulation.operator import gitops
 from tests.simulation.operator.run import check_reached
 from tests.unit.operator.runs import DAY, actions_until, actions_within, ready
 from zetcd.operator import actions as a
-from zetcd.operator.spec import Restore, Source
+from zetcd.operator.spec import Point, Restore, Source
 
 
 def after_a_restore(replicas=3):
@@ -126,3 +126,16 @@ def test_the_leader_runs_until_the_other_members_have_ended():
         if any(isinstance(e, a.DeletePod) and e.pod.name == leader for e in run.performed):
             break
     assert members == {leader}
+
+
+@pytest.mark.parametrize("at", [Point(time="2026-12-18T14:03:21Z"), Point()])
+def test_a_point_that_is_not_found_after_an_undo_leads_to_the_earlier_histories(at):
+    run, _, undo = after_a_restore()
+    run.edit(restore=undo)
+    run.settle()
+    run.edit(restore=Restore("again", at=at))
+    run_until(run, lambda: "main-restore" in run.model.pods)
+    run.model.change("main-restore", is_finished=True, exit_code=1, error="that is too early")
+    run.settle("Stuck")
+    for advice in ("set from.cluster", "-c backup -- zetcd backup list"):
+        assert (advice in run.status["next"]) == bool(at.time)

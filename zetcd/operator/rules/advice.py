@@ -9,7 +9,9 @@ from zetcd.common.durations import parse_duration
 from zetcd.health.words import timestamp
 from zetcd.operator.actions import State, Step, step
 from zetcd.operator.cluster import Cluster, Replica
+from zetcd.operator.names import path_in_pod
 from zetcd.operator.rules.diagnosis import needs_intervention
+from zetcd.operator.spec import Backup
 from zetcd.operator.world import Node, Pod
 
 
@@ -47,6 +49,12 @@ def unreachable_advice(cluster: Cluster, pods: list[Pod]) -> str:
         f"the following members are unreachable but may still be running: {where}. Run this command only if "
         f"their nodes are powered off: {command}"
     )
+
+
+def list_command(cluster: Cluster, backup: Backup, member: str) -> str:
+    """Return a kubectl command that lists the archive from a running member's pod."""
+    place = shlex.quote(path_in_pod(backup.to, backup.claim))
+    return cluster.names.kubectl(f"exec {member} -c backup -- zetcd backup list {place}")
 
 
 def restore_command(cluster: Cluster, source: dict[str, str]) -> str:

@@ -25,7 +25,7 @@ from zetcd.operator.actions import (
     step,
 )
 from zetcd.operator.cluster import Cluster, leader_of
-from zetcd.operator.rules.advice import unreachable_advice
+from zetcd.operator.rules.advice import list_command, unreachable_advice
 from zetcd.operator.rules.pods import stop_all
 from zetcd.operator.rules.troubles import usable_survivors
 from zetcd.operator.rules.volumes import (
@@ -34,7 +34,7 @@ from zetcd.operator.rules.volumes import (
     usable_volumes,
     with_recorded_version,
 )
-from zetcd.operator.spec import Restore, Source, release_of, version_conflict
+from zetcd.operator.spec import Point, Restore, Source, release_of, version_conflict
 from zetcd.operator.world import Claim, Pod
 
 _FIELDS: Final = {
@@ -150,7 +150,7 @@ def _job_status(cluster: Cluster, job: Pod) -> Step:
         text = "Either change spec.restore and give it a new id, or remove it"
         if cluster.record.outdated_by and cluster.restore is None:
             text = "To restore other data, change spec.restore and give it a new id"
-        text += f". To retry the same restore: {again}"
+        text += f".{_earlier_histories(cluster)} To retry the same restore: {again}"
         return notice(
             State.STUCK, f"restore {job.restore} failed: {_flags_to_fields(job.error)}. {text}"
         )
@@ -161,6 +161,19 @@ def _job_status(cluster: Cluster, job: Pod) -> Step:
         return notice(State.STUCK, f"restore {job.restore} cannot start: {job.obstacle}. {text}")
     logs = cluster.names.kubectl(f"logs {job.name}")
     return notice(State.RESTORING, f"restore {job.restore} is running. To see its progress: {logs}")
+
+
+def _earlier_histories(cluster: Cluster) -> str:
+    """Return advice for a point that may precede an earlier restore, because each restore starts a new history."""
+    order, backup = cluster.restore, cluster.spec.backup
+    if not (order and backup and cluster.leader and cluster.record.restores):
+        return ""
+    if order.at == Point() or order.source.archive:
+        return ""
+    command = list_command(cluster, backup, cluster.leader)
+    return (
+        f" For a point before the last restore or undo, set from.cluster to a name from: {command}"
+    )
 
 
 def _flags_to_fields(error: str) -> str:

@@ -2,7 +2,6 @@
 
 from __future__ import annotations
 
-import shlex
 from typing import Final
 
 from zetcd.errors import ExitCode
@@ -12,8 +11,7 @@ from zetcd.messages.recovery import Recoverable
 from zetcd.messages.request_text import printable
 from zetcd.operator.actions import State, Step, notice, step
 from zetcd.operator.cluster import Cluster, Replica, leader_of
-from zetcd.operator.names import path_in_pod
-from zetcd.operator.rules.advice import diagnose_member, restore_command
+from zetcd.operator.rules.advice import diagnose_member, list_command, restore_command
 from zetcd.operator.rules.diagnosis import is_start_overdue
 from zetcd.operator.rules.versions import can_revert, version_needed
 from zetcd.operator.rules.volumes import usable_volumes
@@ -172,8 +170,7 @@ def _from_archive(cluster: Cluster, backup: Backup, usable: list[Replica]) -> Js
         "command": restore_command(cluster, {}),
     }
     if running := [each.name for each in usable if each.is_reachable]:
-        place = shlex.quote(path_in_pod(backup.to, backup.claim))
-        command = cluster.names.kubectl(f"exec {running[0]} -c backup -- zetcd backup list {place}")
+        command = list_command(cluster, backup, running[0])
         cluster_id = cluster.record.cluster_id or (cluster.verdict and cluster.verdict.cluster_id)
         whose = f" for cluster {cluster_id}" if cluster_id else ""
         choice["check"] = f"check how up to date the archive is{whose}: {command}"
