@@ -49,7 +49,8 @@ def unseal(frame: bytes, body_start: int, message_start: int) -> memoryview | No
     """
     view = memoryview(frame)
     elements_start = message_start + _ARRAY32_BYTES
-    # Either sign shows a seal, so that no single flipped bit can remove it. No message has the length 0 or the tag 0.
+    # A frame counts as sealed if it has the byte 0xDD or the two zero bytes after it, so no single flipped bit can hide
+    # the seal. An unsealed message never has those zeros, because neither its length nor its tag is 0.
     is_sealed = len(frame) >= elements_start + _TRAILER_BYTES and (
         frame[message_start] == _ARRAY32 or not frame[message_start + 1] | frame[message_start + 2]
     )
