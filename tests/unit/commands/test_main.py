@@ -3,10 +3,10 @@
 from __future__ import annotations
 
 import json
+import multiprocessing
 import os
 import subprocess
 import sys
-from collections.abc import Iterator
 from pathlib import Path
 
 import click
@@ -155,23 +155,34 @@ def test_status_takes_a_configuration_file_as_check_does(tmp_path: Path) -> None
     assert "are mutually exclusive" in result.output
 
 
-def test_every_command_shows_its_help() -> None:
-    def paths(group: click.Group, path: tuple[str, ...]) -> Iterator[tuple[str, ...]]:
-        yield path
-        context = click.Context(group)
-        for name in group.list_commands(context):
-            found = group.get_command(context, name)
-            below = (
-                paths(found, (*path, name)) if isinstance(found, click.Group) else [(*path, name)]
-            )
-            yield from below
+def command_paths(group, path=()):
+    yield path
+    context = click.Context(group)
+    for name in group.list_commands(context):
+        found = group.get_command(context, name)
+        is_group = isinstance(found, click.Group)
+        yield from command_paths(found, (*path, name)) if is_group else [(*path, name)]
 
-    for program in (main, utl_root):
-        for path in paths(program, ()):
-            if path != ("etcd",):  # This command has etcd-style help, which exits.
-                for flag in ("-h", "--help"):
-                    result = CliRunner().invoke(program, [*path, flag])
-                    assert (result.exit_code, result.output[:6]) == (0, "Usage:"), path
+
+def help_outcomes():
+    """Return the exit code and the first word of each way to ask for a command's help."""
+    results = {
+        (program.name, *path, flag): CliRunner().invoke(program, [*path, flag])
+        for program in (main, utl_root)
+        for path in command_paths(program)
+        if path != ("etcd",)  # This command has etcd-style help, which exits.
+        for flag in ("-h", "--help")
+    }
+    return {words: (result.exit_code, result.output[:6]) for words, result in results.items()}
+
+
+@pytest.mark.slow
+def test_every_command_shows_its_help() -> None:
+    # A command keeps the help flags of its first call, and other tests call commands without their group.
+    with multiprocessing.get_context("spawn").Pool(1) as fresh:
+        outcomes = fresh.apply(help_outcomes)
+    assert len(outcomes) > 50
+    assert outcomes == dict.fromkeys(outcomes, (0, "Usage:"))
 
 
 @pytest.mark.slow
