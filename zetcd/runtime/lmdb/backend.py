@@ -116,7 +116,7 @@ class LmdbBackend:
                 writemap=False,
                 readahead=False,
                 # Without meminit, leftover data from process memory can leak into the unused parts of pages.
-                meminit=keys is not None,
+                meminit=True,
                 max_readers=_READERS_MAX,
                 max_dbs=len(Table),
                 max_spare_txns=_SPARE_TRANSACTIONS,

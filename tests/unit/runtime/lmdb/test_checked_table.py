@@ -288,3 +288,10 @@ def test_a_list_of_keys_reads_only_the_start_of_most_large_values(tmp_path, is_e
         )
         with pytest.raises(lmdb.CorruptedError):
             read(backend, RangeRequest(*ALL, keys_only=True))
+
+
+def test_unused_parts_of_pages_hold_nothing_from_the_process(machine, tmp_path):
+    freed = [b"not in the store" * (PAGE // 16) + bytes([number]) for number in range(256)]
+    del freed[::2]
+    machine.ask(*[PutRequest(b"key/%03d" % number, b"value") for number in range(500)])
+    assert b"not in the store" not in (tmp_path / "data.mdb").read_bytes()
