@@ -194,6 +194,8 @@ var (
 	ErrIsStandby = &Error{Number: 190, Code: 9, Text: "zetcd: this cluster is a standby: it serves only serializable reads and watches", retry: 2}
 	// ErrHeldForCutover is "zetcd: this cluster is held for a cutover".
 	ErrHeldForCutover = &Error{Number: 191, Code: 14, Text: "zetcd: this cluster is held for a cutover", retry: 0}
+	// ErrUnfitTransferee is "zetcd: the member cannot take over as leader".
+	ErrUnfitTransferee = &Error{Number: 192, Code: 9, Text: "zetcd: the member cannot take over as leader", retry: 2}
 )
 
 var catalogue = []*Error{
@@ -292,4 +294,5 @@ var catalogue = []*Error{
 	ErrRateLimited,
 	ErrIsStandby,
 	ErrHeldForCutover,
+	ErrUnfitTransferee,
 }

@@ -18,6 +18,7 @@ from tests.integration.devices import DeviceCluster, waiting_in_kernel
 from tests.integration.load import Watcher, Writer
 from tests.integration.stores import store_home
 from zetcd.client import Client
+from zetcd.errors import UnfitTransferee
 
 pytestmark = pytest.mark.integration
 
@@ -200,3 +201,21 @@ def test_a_member_recovers_from_the_removal_of_its_directory_in_memory(tmp_path)
         node.wait_actor_back("raft-0", raft)
         assert client.get(b"key").kvs[0].value == b"value"
         assert node.stop() == 0
+
+
+def test_leadership_does_not_move_to_a_member_whose_disk_stalled_while_it_was_idle(tmp_path):
+    with DeviceCluster(tmp_path) as cluster, ThreadPoolExecutor() as pool:
+        (leader, term), target = cluster.leader_and_term(), cluster.followers()[0]
+        target_id = target.member_id()
+
+        def refusal_at(endpoint):
+            with Client(endpoint, timeout=30) as client, pytest.raises(UnfitTransferee) as raised:
+                client.move_leader(target_id)
+            return str(raised.value)
+
+        target.device.stall()
+        for refusal in pool.map(refusal_at, (leader.endpoint, leader.client_url)):
+            assert f"{target_id:x}" in refusal
+        target.device.heal()
+        assert cluster.leader_and_term() == (leader, term)
+        cluster.move_leader(target)

@@ -132,7 +132,8 @@ class RaftDriver:
     def transfer(self, node_id: int) -> None:
         member = self.cluster.members[node_id]
         if member.is_up:
-            member.node.transfer_leader(self.node_id())
+            target = self.node_id()
+            (member.node.move_leader if target % 2 else member.node.transfer_leader)(target)
             member.node.check()
 
     def change(self, node_id: int) -> None:

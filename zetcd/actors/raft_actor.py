@@ -480,6 +480,9 @@ class RaftActor(Actor):
             self._reads.confirmed(state.context, state.index)
         for refused in ready.refused_reads:
             self._reads.refused(refused.context, error_number(refused.reason))
+        if ready.refused_transfer is not None:
+            for gateway in gateway_addresses(self._config):
+                self.mailbox.send(gateway, ready.refused_transfer)
         if ready.soft_state is not None:
             self._announce_leader(ready.soft_state)
 
@@ -712,12 +715,7 @@ class RaftActor(Actor):
 
     def _on_transfer(self, request: TransferLeader) -> None:
         if self._core is not None:
-            self._transfer(self._core, request.target_id, Cause.REQUEST)
-
-    def _transfer(self, core: RawNode, target: NodeID, cause: Cause) -> None:
-        # Submit the queued proposals first, because the core rejects proposals during a leadership transfer.
-        self._proposals.flush(core, self.clock.now())
-        core.transfer_leader(target, cause)
+            self._core.move_leader(request.target_id)
 
     def shut_down(self, request: Shutdown, now: float) -> None:
         """Transfer leadership if another member can take over, then stop."""
@@ -732,7 +730,9 @@ class RaftActor(Actor):
             seconds = TIMEOUTS_MAX * self._config.election_timeout / 1000
             self._stop_at_latest = now + min(seconds, request.drain_seconds * _TRANSFER_SHARE)
             self._await_successor(now)
-            self._transfer(core, 0, Cause.STOP)
+            # Submit the queued proposals first, because the core rejects proposals during a leadership transfer.
+            self._proposals.flush(core, self.clock.now())
+            core.transfer_leader(0, Cause.STOP)
 
     def _on_status(self, sender: Address, request: RaftStatusRequest) -> None:
         status = None if self._core is None else self._core.status()

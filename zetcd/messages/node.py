@@ -50,6 +50,8 @@ from zetcd.messages.proposals import (
     SnapshotRead,
     StoreReplaced,
     TransferLeader,
+    TransferObstacle,
+    TransferRefused,
 )
 from zetcd.messages.raft import Greeting
 from zetcd.messages.roles import ActorRole, Hello, Role
@@ -151,6 +153,8 @@ __all__ = [
     "SnapshotRead",
     "StoreReplaced",
     "TransferLeader",
+    "TransferObstacle",
+    "TransferRefused",
     "WatchConsumed",
     "WatchDelivery",
     "WatchForward",

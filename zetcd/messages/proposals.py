@@ -2,6 +2,8 @@
 
 from __future__ import annotations
 
+from enum import IntEnum
+
 import msgspec
 
 from zetcd.common.scalars import Index, NodeID, RequestID, Term
@@ -344,6 +346,24 @@ class TransferLeader(Message, frozen=True, tag=182):
     """
 
     target_id: NodeID = 0
+
+
+class TransferObstacle(IntEnum):
+    """Why a member cannot take over as leader."""
+
+    NOT_VOTER = 0
+    SILENT = 1
+    #: The member says so itself (`zetcd.core.raft.fitness`).
+    UNFIT = 2
+    #: The member answers, but has not synced the latest entries in time.
+    NOT_SYNCED = 3
+
+
+class TransferRefused(Message, frozen=True, tag=397):
+    """raft → gateways: the leader will not carry out the `TransferLeader` requests for this target."""
+
+    target_id: NodeID
+    obstacle: TransferObstacle
 
 
 class RaftStatusRequest(Message, frozen=True, tag=183):

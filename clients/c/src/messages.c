@@ -1132,5 +1132,6 @@ const known_error known_errors[] = {
     {171, 8, "zetcd: too many requests a second"},
     {190, 9, "zetcd: this cluster is a standby: it serves only serializable reads and watches"},
     {191, 14, "zetcd: this cluster is held for a cutover"},
+    {192, 9, "zetcd: the member cannot take over as leader"},
     {0, 0, NULL},
 };

@@ -1491,4 +1491,5 @@ catalogue! {
     RateLimited = 171, "zetcd: too many requests a second",
     IsStandby = 190, "zetcd: this cluster is a standby: it serves only serializable reads and watches",
     HeldForCutover = 191, "zetcd: this cluster is held for a cutover",
+    UnfitTransferee = 192, "zetcd: the member cannot take over as leader",
 }

@@ -258,8 +258,9 @@ _REFUSALS: Final[Mapping[type, Callable[[Window, object], bool]]] = {
     ),
     errors.MutexSessionExpired: _has_lost_key,
     errors.ElectionNotLeader: _has_lost_key,
-    # As in etcd, these two errors depend on the local state of the responding member.
+    # As in etcd, these errors depend on the local state of the responding member.
     errors.NotSupportedForLearner: _was_learner,
+    errors.UnfitTransferee: lambda _, request: isinstance(request, cluster.MoveLeaderRequest),
     errors.BadLeaderTransferee: lambda _, request: isinstance(request, cluster.MoveLeaderRequest),
 }
 

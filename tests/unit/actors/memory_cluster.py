@@ -54,6 +54,7 @@ from zetcd.messages.node import (
     ReadIndexResult,
     Role,
     Shutdown,
+    TransferRefused,
 )
 from zetcd.runtime.files.log_storage import LogOptions, open_log
 from zetcd.runtime.mailbox import Address, ReceivedMessage
@@ -73,6 +74,7 @@ _Everything = (
     | RaftStatus
     | EventBatch
     | ChangeMemberRefused
+    | TransferRefused
     | MemberChanged
 )
 _ANSWERS = UnionDecoder(UnaryResponse | ErrorBody)

@@ -87,6 +87,7 @@ from zetcd.messages.node import (
     SnapshotPart,
     SnapshotRead,
     StoreReplaced,
+    TransferRefused,
     WatchConsumed,
     WatchDelivery,
 )
@@ -122,6 +123,7 @@ _Inbox = (
     | ReadIndexResult
     | LeaderResponse
     | RaftStatus
+    | TransferRefused
     | WatchDelivery
     | ChangeMemberRefused
     | MemberChanged

@@ -46,6 +46,7 @@ Module overview
     `raft`         state, roles, clock, dispatch       `options`          the configuration
     `election`     campaigns, votes, lease, transfer   `proposal`         turns commands into entries
     `replication`  replication on the leader           `follower`         replication on followers
+    `vetting`      tests a chosen leader first         `transfer`         how long a transfer may take
     `heartbeat`    heartbeats                          `read_only`        linearizable reads
     `membership`   single-member changes               `applying`         committed entries to apply
     `persistence`  durability rules                    `log`              the log; `log_tail`, `term_runs`

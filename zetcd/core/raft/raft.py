@@ -35,7 +35,7 @@ from zetcd.core.raft.priority import Preference
 from zetcd.core.raft.progress import Progress
 from zetcd.core.raft.read_only import ReadOnly
 from zetcd.core.raft.recovery import RecoveryResponses
-from zetcd.core.raft.transfer import Cause, Transfer
+from zetcd.core.raft.transfer import Cause, Transfer, Vetting
 from zetcd.messages.node import Role
 from zetcd.messages.raft import (
     Append,
@@ -128,6 +128,7 @@ class Raft:
         "trace",
         "transfer",
         "transferee",
+        "vetting",
         "vote",
         "votes",
         "wants_commit_updates",
@@ -188,6 +189,7 @@ class Raft:
         #: The target of the leadership transfer in progress, or 0 if there is none.
         self.transferee: NodeID = 0
         self.transfer = Transfer(Cause.FITNESS, 0)
+        self.vetting: Vetting | None = None
         self.preference = Preference()
         #: The latest snapshot that is available to send to peers, or None if there is none yet.
         self.snapshot: SnapshotMetadata | None = start.snapshot if start.snapshot.index else None
@@ -259,6 +261,7 @@ class Raft:
         self.progress = {}
         self.term_start = None
         self.transferee = 0
+        self.vetting = None
         self.pending_conf_index = 0
         self.open_changes = []
         self.histories.peer_log_ids = {}

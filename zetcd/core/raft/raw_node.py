@@ -24,6 +24,7 @@ from zetcd.core.raft import (
     recovery,
     refill,
     replication,
+    vetting,
 )
 from zetcd.core.raft.raft import Raft, step, tick
 from zetcd.core.raft.ready import Ready, RefusalReason, SoftState
@@ -119,6 +120,10 @@ class RawNode:
         ``context`` must be unique within this core. It is returned in `Ready.read_states` or `Ready.refused_reads`.
         """
         read_only.read_index(self._raft, context)
+
+    def move_leader(self, target: NodeID) -> None:
+        """Call `transfer_leader` once ``target`` has shown that it can take over, or set `Ready.refused_transfer`."""
+        vetting.begin(self._raft, target)
 
     def transfer_leader(self, target: NodeID = 0, cause: Cause = Cause.REQUEST) -> None:
         """Transfer leadership to ``target``, or forward the request to the leader.
@@ -277,6 +282,7 @@ class RawNode:
             history.maybe_assign_id(r)
         if 0 < r.fitness.probe_index <= r.log.committed and r.is_leader:
             election.transfer_if_due(r)
+        refused_transfer = None if r.vetting is None else vetting.advance(r, r.vetting)
         read_only.start_round(r)
         replication.send_appends(r)
         # This step must come last, because it collects the entries, hard state and responses produced by the earlier
@@ -295,6 +301,7 @@ class RawNode:
             read_states=_drain(r.read_states) if r.read_states else (),
             refused_reads=_drain(r.refused_reads) if r.refused_reads else (),
             dropped=_drain_counts(r.dropped) if r.dropped else (),
+            refused_transfer=refused_transfer,
             has_more=apply is not None and applying.has_storage_apply(r),
         )
 

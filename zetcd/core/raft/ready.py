@@ -13,7 +13,7 @@ from enum import IntEnum
 import msgspec
 
 from zetcd.common.scalars import Index, NodeID, Term
-from zetcd.messages.node import Role
+from zetcd.messages.node import Role, TransferRefused
 from zetcd.messages.raft import PeerMessage, SnapshotMetadata
 from zetcd.messages.storage import LogRead, StorageAppend, StorageApply
 
@@ -107,5 +107,7 @@ class Ready(msgspec.Struct, frozen=True, gc=False):
     refused_reads: tuple[RefusedRead, ...] = ()
     #: The number of dropped forwarded proposals, broken down by reason. This is used for metrics.
     dropped: tuple[tuple[RefusalReason, int], ...] = ()
+    #: Why the target of `RawNode.move_leader` cannot take over.
+    refused_transfer: TransferRefused | None = None
     #: Whether a per-call limit was reached, in which case `RawNode.ready` must be called again.
     has_more: bool = False

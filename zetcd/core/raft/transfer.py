@@ -19,7 +19,7 @@ from typing import TYPE_CHECKING, Final
 from zetcd.core.raft.progress import ProgressState
 
 if TYPE_CHECKING:
-    from zetcd.common.scalars import Ticks
+    from zetcd.common.scalars import Index, NodeID, Ticks
     from zetcd.core.raft.raft import Raft
 
 #: The most election timeouts that a requested transfer or a stop waits for slow disks.
@@ -34,6 +34,20 @@ class Cause(IntEnum):
     REQUEST = 2
     #: The leader is stopping or being removed, so an election follows in any case.
     STOP = 3
+
+
+class Vetting:
+    """The test of a requested transfer's target (`vetting`)."""
+
+    __slots__ = ("began_at", "index", "starts_at", "target")
+
+    def __init__(self, target: NodeID, index: Index, began_at: Ticks) -> None:
+        self.target = target
+        #: The target passes once it has synced this entry.
+        self.index = index
+        self.began_at = began_at
+        #: The tick at which the transfer starts at the latest, or None until the target has passed.
+        self.starts_at: Ticks | None = None
 
 
 class Transfer:

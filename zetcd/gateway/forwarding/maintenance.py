@@ -23,6 +23,7 @@ from zetcd.errors import (
     NotLeader,
     RetryClass,
     SnapshotUnavailable,
+    UnfitTransferee,
 )
 from zetcd.gateway.auth.addresses import hides_from_call
 from zetcd.gateway.options import GatewayOptions
@@ -55,6 +56,8 @@ from zetcd.messages.node import (
     SnapshotPart,
     SnapshotRead,
     TransferLeader,
+    TransferObstacle,
+    TransferRefused,
 )
 
 #: Delay before resending a status request if the raft actor has not responded.
@@ -65,6 +68,12 @@ _THROTTLE_SHARE: Final = 0.1
 _THROTTLE_SECONDS_MAX: Final = 60.0
 #: The timeout to assume when a client does not send a deadline, since it may still enforce one locally.
 _USUAL_TIMEOUT_SECONDS: Final = 5.0
+_OBSTACLES: Final = {
+    TransferObstacle.NOT_VOTER: "is no longer a voting member",
+    TransferObstacle.SILENT: "does not answer the leader",
+    TransferObstacle.UNFIT: "reports a current or recent stall of its disk or store, or incomplete data",
+    TransferObstacle.NOT_SYNCED: "has not synced the latest entries, so its disk has stalled or it is far behind",
+}
 
 
 def _throttle_seconds(pending: Pending) -> float:
@@ -209,6 +218,19 @@ class Maintenance:
             if cast(MoveLeaderRequest, pending.request).target_id == info.leader:
                 self._replies.respond(pending, MoveLeaderResponse(ResponseHeader(0, info.term)))
             elif pending.is_open:
+                self._leader_transfers.append(pending)
+
+    def transfer_refused(self, refusal: TransferRefused) -> None:
+        """Fail the MoveLeader requests for a target that cannot take over."""
+        detail = (
+            f"member {refusal.target_id:x} {_OBSTACLES[refusal.obstacle]}; "
+            "choose another member, or check this one with `zetcdctl status` and try again later"
+        )
+        moves, self._leader_transfers = self._leader_transfers, []
+        for pending in moves:
+            if cast(MoveLeaderRequest, pending.request).target_id == refusal.target_id:
+                self._replies.fail(pending, UnfitTransferee(detail))
+            else:
                 self._leader_transfers.append(pending)
 
     def remove_expired(self) -> None:

@@ -51,6 +51,7 @@ from zetcd.messages.node import (
     ReadIndexResult,
     SnapshotPart,
     SnapshotRead,
+    TransferRefused,
 )
 from zetcd.messages.standby import RoleChanged
 from zetcd.messages.top import TopResult
@@ -115,6 +116,7 @@ class NodeMessageHandler:
                 _on(PasswordChecked, self._on_password_checked),
                 _on(RaftStatus, self._on_raft_status),
                 _on(RoleChanged, self._on_role_changed),
+                _on(TransferRefused, self._on_transfer_refused),
                 _on(ChangeMemberRefused, to.changes.refused),
                 _on(LeaderResponse, to.lease_forwarder.on_response),
                 _on(ProposeRefused, to.proposals.refused),
@@ -166,6 +168,9 @@ class NodeMessageHandler:
 
     def _on_role_changed(self, message: RoleChanged, now: float) -> None:
         self._serving_state.record_role(message.record, message.index)
+
+    def _on_transfer_refused(self, refusal: TransferRefused, now: float) -> None:
+        self._queues.maintenance.transfer_refused(refusal)
 
     def _on_members(self, table: MemberTable, now: float) -> None:
         self._queues.record_members(table)

@@ -13,6 +13,7 @@ from zetcd.errors import (
     RetryClass,
     SnapshotUnavailable,
     TimeoutLeaderTransfer,
+    UnfitTransferee,
 )
 from zetcd.health.verdict import from_json
 from zetcd.messages.client import FrameType, pack_frame
@@ -39,6 +40,8 @@ from zetcd.messages.node import (
     SnapshotDrop,
     SnapshotPart,
     TransferLeader,
+    TransferObstacle,
+    TransferRefused,
 )
 
 OTHER = NODE + 1
@@ -196,3 +199,17 @@ def test_snapshots_are_dropped_with_their_first_request_or_their_session(stage: 
     stage.turn()
     assert stage.snapshot_drops == [SnapshotDrop(call, first), SnapshotDrop(call, can_resume=True)]
     assert first in {each.client_request_id for each in stage.snapshot_reads}
+
+
+@pytest.mark.parametrize("obstacle", TransferObstacle)
+def test_a_refusal_fails_only_the_moves_to_its_target(stage, obstacle):
+    request_id = stage.request(MoveLeaderRequest(OTHER))
+    stage.turn()
+    stage.step_node(TransferRefused(LEARNER, obstacle))
+    stage.turn()
+    assert not stage.has_answer(request_id)
+    stage.step_node(TransferRefused(OTHER, obstacle))
+    stage.turn()
+    error = stage.error(request_id)
+    assert error.text == UnfitTransferee.text
+    assert f"{OTHER:x}" in error.detail
