@@ -73,10 +73,6 @@ class Stage:
         rest = {key: each for key, each in step.items() if key != name}
         await getattr(self, f"_{name}")(value, **rest)
 
-    def lacks(self, feature: str) -> bool:
-        """Return whether the client has opened a session without requesting an optional ``feature``."""
-        return bool(feature and self._connection) and feature not in self._features
-
     @property
     def _session(self) -> Connection:
         assert self._connection is not None, "no session was accepted"
@@ -248,6 +244,8 @@ class Stage:
     async def _redirect(self, answers: list[str]) -> None:
         """Send REDIRECT, and give each of the client's next connections one of the answers."""
         session, requested = self._session, self._features
+        if "redirect" not in requested:
+            raise Failed("HELLO does not ask for the feature redirect")
         asked = {session.gateway}
         for answer in answers:
             hello = asyncio.create_task(self._hello())
@@ -373,8 +371,6 @@ async def play(dialogue: dict[str, Any], driver: Driver) -> str:
         for step in dialogue["steps"]:
             async with asyncio.timeout(STEP_SECONDS):
                 await stage.step(step)
-            if stage.lacks(dialogue.get("needs", "")):
-                break
         step = {"client": "close"}
         # Keep the ports open until the client has closed, or it might connect to the next server that uses them.
         closed = await asyncio.wait_for(driver.tell("close"), STEP_SECONDS)
