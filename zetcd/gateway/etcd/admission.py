@@ -95,14 +95,16 @@ class Admission:
             if is_refused:
                 self._calls.finish(token, status_of(NoLeader()))
             return is_refused
-        # clientv3 spreads its calls over all members, and it pauses for 0.5 s before it reopens a stream.
-        if not (is_overdue or (self._state.is_starting and not head.method.client_streams)):
+        if head.method.client_streams:
+            # clientv3 reopens a keep-alive stream any number of times, but waits 0.5 s, which exceeds a usual start.
+            if is_overdue:
+                self._redirector.postpone(token, head, now)
+            return is_overdue
+        # It spreads its other calls over all members, and repeats each 100 times, which must last until the deadline.
+        if not (is_overdue or self._state.is_starting):
             return False
-        # It repeats a timed-out read, but not a write, so a write without a deadline must still end soon.
-        patience = 0.0 if need in (Requirement.FORWARDING, Requirement.RENEWAL) else float("inf")
-        self._redirector.postpone(
-            token, head, now, patience if deadline is None else deadline - now
-        )
+        left_seconds = float("inf") if deadline is None else deadline - now
+        self._redirector.postpone(token, head, now, left_seconds)
         return True
 
     def redirect(self, token: int, head: Head, now: float, deadline: float | None) -> bool:

@@ -30,8 +30,8 @@ _OWN_CLIENT_GRACE_SECONDS: Final = 0.5
 #: How long `ClientRedirector.postpone` waits. clientv3 repeats a single renewal without a pause, and this makes its 100
 #: retries of a unary call last about as long as the request timeout.
 _POSTPONE_SECONDS: Final = 0.05
-#: The longest such wait, with which the retries last for over two minutes.
-_POSTPONE_SECONDS_MAX: Final = 2.0
+#: The share of its remaining time for which a call is postponed. 100 such pauses leave less than 1% of that time.
+_POSTPONE_SHARE: Final = 0.05
 #: The zetcd client reconnects when a watch is rejected. This delay paces it, and lets it send its renewals first.
 _OWN_WATCH_SECONDS: Final = 0.25
 #: A postponed client is asked to reconnect at most this often, which is how often gRPC dials a member that is down.
@@ -46,9 +46,11 @@ _NOT_SENT: Final = GrpcStatus(Code.UNAVAILABLE, "there is no connection availabl
 class ClientRedirector:
     """Redirects gRPC and HTTP clients to other members."""
 
-    def __init__(self, grpc: Transport, http: HttpTransport) -> None:
+    def __init__(self, grpc: Transport, http: HttpTransport, timeout_seconds: float) -> None:
         self._grpc = grpc
         self._http = http
+        #: The request timeout. A postponed call waits no longer than a held one, which clientv3 also repeats.
+        self._timeout_seconds = timeout_seconds
         #: The time at which the cluster last became a standby.
         self.demoted_at = float("-inf")
         #: Until this time, a member that has stepped aside delays rejections instead of handshakes.
@@ -104,7 +106,7 @@ class ClientRedirector:
         """
         if now >= self._grpc.connected_at(token) + _RECONNECT_SECONDS:
             self.drain_connection(token, head, now)
-        pause = min(max(_DEADLINE_SHARE * left_seconds, _POSTPONE_SECONDS), _POSTPONE_SECONDS_MAX)
+        pause = min(max(_POSTPONE_SHARE * left_seconds, _POSTPONE_SECONDS), self._timeout_seconds)
         heappush(self._delayed, (now + pause, token, _NOT_SENT))
 
     def wake_at(self) -> float:

@@ -157,7 +157,9 @@ class EtcdGateway(ProtocolGateway):
         )
         self._calls = SplitTransport(self.transport, self.http)
         self._waiting = WaitingCalls(self.transport, self.http)
-        self._redirector = ClientRedirector(self.transport, self.http)
+        self._redirector = ClientRedirector(
+            self.transport, self.http, options.request_timeout_seconds
+        )
         self._pending_max = options.limits.pending_requests_max
         self._responses = ResponseEncoder(options.cluster_id, options.node_id)
         slow_requests = SlowRequests(options.slow_request_seconds)
@@ -561,6 +563,7 @@ class EtcdGateway(ProtocolGateway):
     def drain(self, now: float, seconds: float) -> None:
         """Send GOAWAY. In-flight calls are still served, because etcd clients do not retry writes."""
         self.service.stop_awaiting_leader()
+        self._redirector.send_delayed(float("inf"))
         # Some clients close their watches as soon as they receive GOAWAY.
         for session in self._watch.sessions():
             self.watches.send_positions(session)
@@ -601,6 +604,7 @@ class EtcdGateway(ProtocolGateway):
 
     def _step_aside(self, now: float) -> None:
         self._now = self._replies.now = now
+        self._redirector.send_delayed(float("inf"))
         catches_up = self.serving_state.aside_reason == CATCHING_UP and not self.is_damaged
         self._redirector.undelayed_until = now + UNDELAYED_SECONDS * catches_up
         error = Unhealthy(self.serving_state.step_aside_reason())

@@ -9,6 +9,7 @@ from tests.unit.gateway.stage import ALICE, NODE, TERM, Stage
 from tests.unit.gateway.transport.grpc.peer import data, header_block, headers, message
 from zetcd.errors import NoLeader
 from zetcd.gateway.etcd.proto import rpc_pb2 as pb
+from zetcd.health.aside import CATCHING_UP
 from zetcd.messages.client import LEADERLESS, REDIRECT, ClientHello, FrameType, pack_frame
 from zetcd.messages.cluster import SnapshotReadRequest
 from zetcd.messages.node import LeaderInfo, Role
@@ -86,11 +87,11 @@ def ending(stage, peer, seconds):
 def test_a_call_that_its_client_repeats_is_sent_away_after_an_ordinary_election(
     call, metadata, refusal
 ):
-    stage = cut_off(0)
+    stage, metadata = cut_off(0), [*metadata, (b"grpc-timeout", b"6S")]
     held = begin(stage, call, *metadata)
     assert ending(stage, held, 2.9) is None
-    assert ending(stage, held, 2.3) == refusal
-    assert ending(stage, begin(stage, call, *metadata), 2.1) == refusal
+    assert ending(stage, held, 0.7) == refusal
+    assert ending(stage, begin(stage, call, *metadata), 0.4) == refusal
     stage.step_node(LEADER)
     stage.turn()
     assert bool(stage.proposals()) == (call is PUT and refusal is None)
@@ -111,7 +112,7 @@ def test_a_proposed_write_is_never_sent_away():
     assert ending(stage, peer, 5) is None
 
 
-@pytest.mark.parametrize("seconds", [5, 30, 120])
+@pytest.mark.parametrize("seconds", [5, 30, 100])
 def test_the_retries_of_clientv3_last_until_its_deadline(seconds):
     stage = cut_off(4)
     deadline = stage.now + seconds
@@ -125,10 +126,26 @@ def test_the_retries_of_clientv3_last_until_its_deadline(seconds):
     assert left < 100
 
 
-def test_a_call_that_was_sent_away_is_repeated_as_soon_as_there_is_a_leader():
+@pytest.mark.parametrize("call", [PUT, GET])
+@pytest.mark.parametrize("metadata", [[], [(b"grpc-timeout", b"10M")]])
+def test_a_patient_call_uses_up_its_retries_no_faster_than_a_held_one(call, metadata):
+    stage = cut_off(4)
+    held, sent_away = begin(stage, call, *metadata), begin(stage, call, CLIENTV3, *metadata)
+    assert ending(stage, sent_away, 6.8) is None
+    assert not stage.has_ended(held, 1)
+    assert ending(stage, sent_away, 0.5) == RETRIED
+    assert stage.has_ended(held, 1)
+
+
+@pytest.mark.parametrize("change", ["leader", "leader and aside", "stop"])
+def test_a_call_that_was_sent_away_is_repeated_as_soon_as_the_wait_is_over(change):
     stage = cut_off(4)
     peer = begin(stage, GET, CLIENTV3)
     assert ending(stage, peer, 0.5) is None
-    stage.step_node(LEADER)
-    stage.gateway.update_redirection(stage.now)
+    if change == "stop":
+        stage.gateway.drain(stage.now, 5.0)
+    else:
+        stage.step_node(LEADER)
+        stage.gateway.serving_state.record_aside(CATCHING_UP if "aside" in change else "")
+        stage.gateway.update_redirection(stage.now)
     assert ending(stage, peer, 0.05) == RETRIED

@@ -103,8 +103,8 @@ def handling(stage, *, is_answered):
 @pytest.mark.parametrize(("call", "state", "expected"), cells())
 def test_the_etcd_gateway_follows_the_table(call, state, expected):
     stage = become(StartingStage(), state)
-    peer = begin(stage, call, CLIENTV3)
-    run(stage, 2.0)
+    peer = begin(stage, call, CLIENTV3, (b"grpc-timeout", b"5S"))
+    run(stage, 0.1)
     if expected == "send away":
         assert peer.status(1)[0] == Code.UNAVAILABLE
         assert ending(stage, peer) in (RETRIED, "etcdserver: server stopped")
