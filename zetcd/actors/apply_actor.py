@@ -157,7 +157,7 @@ def neighbours(config: Config, _instance: int) -> tuple[Address, ...]:
     return (SUPERVISOR, RAFT, WATCH, SNAPSHOT, *gateway_addresses(config))
 
 
-def build(setting: ActorContext) -> tuple[Actor, Sequence[Pollable]]:
+def build(setting: ActorContext, *, preloads: bool = True) -> tuple[Actor, Sequence[Pollable]]:
     """Build the actor and open its store. An untrusted store is first rebuilt from a checkpoint."""
     config = setting.config
     keys = read_keys(config.encryption_key_file, is_required=config.encryption_required)
@@ -172,6 +172,7 @@ def build(setting: ActorContext) -> tuple[Actor, Sequence[Pollable]]:
         config.map_bytes(),
         removes_old=removes_old,
         placement=placement_of(config),
+        preloads=preloads,
     )
     backend.reader_check()
     applier = open_applier(config, backend)

@@ -139,7 +139,8 @@ class MemoryNode:
             links = MemoryPeerLinks(self.cluster.network, self.id)
             return RaftActor(setting, links, self.rng, wall_seconds=self.cluster.wall_seconds)
         if address == APPLY:
-            return apply_actor.build(setting)[0]
+            # A thread would not follow the manual clock.
+            return apply_actor.build(setting, preloads=False)[0]
         options = LogOptions(
             cluster_id=self.config.cluster_id(), member_id=self.id, segment_bytes=1 << 18
         )

@@ -3,6 +3,8 @@
 Background work normally yields to writes and is throttled under CPU pressure. If it falls too far behind, writes have
 to wait for it (see `blocks_writes`). Otherwise, history would accumulate faster than it can be removed, and the
 store would eventually reach its quota and reject all writes.
+
+On disk, a slice runs only once a thread has loaded its pages (`zetcd.runtime.lmdb.preloading`).
 """
 
 from __future__ import annotations
@@ -22,7 +24,8 @@ from zetcd.core.mvcc.backend import Backend
 from zetcd.core.mvcc.compaction import is_compacting
 from zetcd.messages.cluster import AlarmType
 from zetcd.runtime.clock import Clock
-from zetcd.runtime.lmdb.defragmentation import SLICE_PAIRS_MAX
+from zetcd.runtime.lmdb.defragmentation import SLICE_PAIRS_MAX, DefragmentableStore
+from zetcd.runtime.lmdb.preloading import POLL_SECONDS
 
 #: A compaction slice removes at most twice as many changes as the previous slice, plus this constant. Without this cap,
 #: the slice size would grow while there is nothing to remove, and a slice would then take 20 ms once it reached old
@@ -97,6 +100,7 @@ class BackgroundWork:
         """``on_defragmented`` is called with an error message, or with an empty string on success."""
         self._clock = clock
         self._backend = backend
+        self._file = backend if isinstance(backend, DefragmentableStore) else None
         self._applier = applier
         self._metrics = metrics
         self._on_compacted = on_compacted
@@ -187,6 +191,9 @@ class BackgroundWork:
         if self._applier.alarms.list_alarms(AlarmType.NOSPACE):
             # Writes are rejected until compaction frees up space, so do not pause between slices.
             pace.stop_pausing_at(now)
+        is_loaded = self._file is None or self._file.preloading.has_history(self._applier.state)
+        if not is_loaded and pace.wait_until(now + POLL_SECONDS):
+            return
         began = self._clock.cpu_seconds()
         records_max = min(pace.size, self._records_max)
         step = self._applier.compact_step(records_max, 2 * self._removed_last + _REMOVED_MIN)
@@ -207,6 +214,9 @@ class BackgroundWork:
             # Finish the pending compaction first, so that old history does not take up space in the new file.
             # Compactions requested later do not delay the copy.
             self._compact(self.copy_pace, now)
+            return
+        is_loaded = self._file is None or self._file.is_slice_loaded()
+        if not is_loaded and self.copy_pace.wait_until(now + POLL_SECONDS):
             return
         began = self._clock.cpu_seconds()
         failure = self._backend.defragment_step(self.copy_pace.size)

@@ -20,6 +20,8 @@ BACKLOG_MAX: Final = 4_096
 #: Writes are also blocked when a task's backlog exceeds this many bytes. With large records, this limit is reached
 #: first.
 _BACKLOG_BYTES_MAX: Final = 4 * 1024 * 1024
+#: While a task waits for the disk, its backlog may be this many times as large.
+_WAITING_FACTOR: Final = 16
 
 
 class SlicePacer:
@@ -41,6 +43,7 @@ class SlicePacer:
         self._backlog = 0
         self._backlog_max = BACKLOG_MAX
         self._pause_until = float("inf")
+        self._is_waiting = False
 
     def record_batch(self, records: int, size: int = 0) -> None:
         """Add newly written records to the task's backlog.
@@ -56,7 +59,13 @@ class SlicePacer:
     @property
     def is_behind(self) -> bool:
         """Whether the task has fallen so far behind that writes must be blocked."""
-        return self._backlog > self._backlog_max
+        return self._backlog > self._backlog_max * (_WAITING_FACTOR if self._is_waiting else 1)
+
+    def wait_until(self, time: float) -> bool:
+        """Postpone a slice whose pages are being loaded. Return False if the task is too far behind for that."""
+        self._is_waiting = True
+        self.due = time
+        return not self.is_behind
 
     def wake_at(self) -> float:
         """Return the time at which the next slice is due, or 0 if the task is blocking writes."""
@@ -76,6 +85,7 @@ class SlicePacer:
         The pause before the next slice is ``rest`` times the duration of the previous one. The pause is skipped if the
         task is not keeping up with writes.
         """
+        self._is_waiting = False
         was_behind = self.is_behind
         self._backlog = max(0, self._backlog - self.size)
         pause = seconds if self._backlog or now >= self._pause_until else seconds * (1 + rest)

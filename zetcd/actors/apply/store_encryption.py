@@ -39,7 +39,9 @@ from zetcd.messages.state import EncryptionProgress
 from zetcd.runtime.files.checkpoints import CheckpointFiles
 from zetcd.runtime.files.durable import OSFileSystem
 from zetcd.runtime.files.key_marker import KeyMarker
+from zetcd.runtime.lmdb.defragmentation import DefragmentableStore
 from zetcd.runtime.lmdb.encoded_table import ENCRYPTED_TABLES, EncodedTable
+from zetcd.runtime.lmdb.preloading import POLL_SECONDS
 from zetcd.telemetry.metrics import sample
 
 #: The maximum number of records in one slice. A full slice delays writes by about a millisecond.
@@ -183,7 +185,12 @@ class StoreEncryption:
 
     def advance(self) -> None:
         """Re-encrypt the next slice of records."""
-        began = self._clock()
+        began, store = self._clock(), self._backend
+        if isinstance(store, DefragmentableStore) and not store.preloading.has_table(
+            self._tables[0], self._next_key
+        ):
+            self._next_at = began + POLL_SECONDS
+            return
         with self._backend.write() as transaction:
             table = cast(EncodedTable, transaction.table(self._tables[0]))
             count, following = table.reencrypt(

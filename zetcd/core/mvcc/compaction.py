@@ -21,7 +21,7 @@ from itertools import islice
 from typing import NamedTuple
 
 from zetcd.common.scalars import Revision
-from zetcd.core.mvcc.backend import Table, WriteTable, WriteTransaction
+from zetcd.core.mvcc.backend import ReadTable, Table, WriteTable, WriteTransaction
 from zetcd.core.mvcc.compression import head_of
 from zetcd.core.mvcc.index_key import index_key
 from zetcd.core.mvcc.record import key_of, unpack_header
@@ -152,15 +152,21 @@ def _slice(rev: WriteTable, start: bytes, stop: bytes, records_max: int) -> _Sli
     return _Slice(items, is_last=len(items) < records_max)
 
 
+def superseded_by(index: ReadTable, item: tuple[bytes, bytes]) -> tuple[bytes, bytes | None]:
+    """Return a record's key in the index, and the entry of the change that it supersedes, if there is one."""
+    main, sub = unpack_key(item[0])
+    place = index_key(key_of(head_of(item[1])))
+    return place, index.seek_value(place, older_bound(main, sub))
+
+
 def _remove_superseded(
     rev: WriteTable, index: WriteTable, item: tuple[bytes, bytes], revision: Revision
 ) -> int:
     """Remove the change that a record supersedes. Also remove the record itself if it is an old tombstone."""
     record_key, record = item[0], head_of(item[1])
     main, sub = unpack_key(record_key)
-    place = index_key(key_of(record))
+    place, older = superseded_by(index, (record_key, record))
     removed = 0
-    older = index.seek_value(place, older_bound(main, sub))
     if older is not None:
         rev.delete(record_key_of(older))
         index.discard(place, older)

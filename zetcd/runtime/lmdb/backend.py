@@ -63,6 +63,21 @@ _BEYOND_THE_END: Final = "the number of the last page is far beyond the end of t
 _META: Final = int(Table.META)
 
 
+class Reader:
+    """What one thread remembers between its transactions."""
+
+    __slots__ = ("file", "genuine_rows", "keys", "read_ahead")
+
+    def __init__(
+        self, descriptor: int, page_bytes: int, keys: EncryptionKeys | None, *, is_checked: bool
+    ) -> None:
+        self.read_ahead = ReadAhead(descriptor)
+        #: The verified pages, or None if the store is in memory and needs no checks.
+        self.file = StoreFile(descriptor, page_bytes) if is_checked else None
+        self.genuine_rows: set[int] = set()
+        self.keys = keys
+
+
 class LmdbBackend:
     """A member's tables, stored in a single LMDB environment."""
 
@@ -133,11 +148,9 @@ class LmdbBackend:
                 raise damage("a table is missing") from error
             raise NotCapable("the store is not ready yet") from error
         self._page_bytes = self._environment.stat()["psize"]
-        self._read_ahead = ReadAhead(self._descriptor)
         self.is_on_disk = is_on_disk
-        is_checked = is_on_disk is not None and is_on_disk()
-        self._checked = StoreFile(self._descriptor, self._page_bytes) if is_checked else None
-        self._genuine_rows: set[int] = set()
+        self.is_checked = is_on_disk is not None and is_on_disk()
+        self._own = Reader(self._descriptor, self._page_bytes, keys, is_checked=self.is_checked)
         if readonly:
             self._refuse_replaced(directory, inode)
         if has_values:
@@ -168,7 +181,7 @@ class LmdbBackend:
         """Close the file and raise an error if its size is implausible or an encryption key is missing."""
         missing: Exception | None
         try:
-            if self._checked is not None:
+            if self.is_checked:
                 self.size(exact_from=sys.maxsize)
             with self.read() as transaction:
                 missing = (self.keys or NO_KEYS).missing(load_encryption_keys(transaction))
@@ -178,10 +191,22 @@ class LmdbBackend:
             self.close()
             raise missing
 
+    def new_reader(self) -> Reader:
+        """Return what another thread needs for `read_as`."""
+        keys = None if self.keys is None else self.keys.copy()
+        return Reader(self._descriptor, self._page_bytes, keys, is_checked=self.is_checked)
+
+    def end_scan(self) -> None:
+        """Turn read-ahead off now, so that the next transaction does not turn it off during another thread's scan."""
+        self._own.read_ahead.reset()
+
     def read(self) -> LmdbReadTransaction:
-        transaction = self._begin(is_write=False)
-        if self._checked is None:
-            return LmdbReadTransaction(transaction, self._databases, self._read_ahead, self.keys)
+        return self.read_as(self._own)
+
+    def read_as(self, reader: Reader) -> LmdbReadTransaction:
+        transaction = self._begin(reader, is_write=False)
+        if reader.file is None:
+            return LmdbReadTransaction(transaction, self._databases, reader.read_ahead, reader.keys)
         while True:
             committed = transaction.id()
             meta = current_meta(self._descriptor, committed, self._page_bytes)
@@ -193,13 +218,13 @@ class LmdbBackend:
                 break
             transaction.abort()
             transaction = self._environment.begin()
-        checks = self._checks(transaction, meta, committed, is_writer=False)
+        checks = self._checks(reader, transaction, meta, committed, is_writer=False)
         return LmdbReadTransaction(
-            transaction, self._databases, self._read_ahead, self.keys, checks
+            transaction, self._databases, reader.read_ahead, reader.keys, checks
         )
 
-    def _begin(self, *, is_write: bool) -> lmdb.Transaction[bytes]:
-        self._read_ahead.reset()
+    def _begin(self, reader: Reader, *, is_write: bool) -> lmdb.Transaction[bytes]:
+        reader.read_ahead.reset()
         try:
             return self._environment.begin(write=True) if is_write else self._environment.begin()
         except lmdb.MapResizedError:
@@ -209,32 +234,38 @@ class LmdbBackend:
             raise damage(_BEYOND_THE_END) from None
 
     def _checks(
-        self, transaction: lmdb.Transaction[bytes], meta: bytes, committed: int, *, is_writer: bool
+        self,
+        reader: Reader,
+        transaction: lmdb.Transaction[bytes],
+        meta: bytes,
+        committed: int,
+        *,
+        is_writer: bool,
     ) -> RowChecks:
         """Return the checks for a transaction that began after ``committed``. Abort it if that fails."""
-        assert self._checked is not None
+        assert reader.file is not None
         try:
-            trees = Trees(self._checked, meta, committed)
+            trees = Trees(reader.file, meta, committed)
         except BaseException:
             transaction.abort()
             raise
-        return RowChecks(trees, self._genuine_rows, self.keys, is_writer=is_writer)
+        return RowChecks(trees, reader.genuine_rows, reader.keys, is_writer=is_writer)
 
     def observe_commits(self, observe: Callable[[float], None]) -> None:
         """Call ``observe`` with the duration of each commit, in seconds."""
         self._observe_commit = observe
 
     def write(self) -> LmdbWriteTransaction:
-        transaction = self._begin(is_write=True)
+        transaction = self._begin(self._own, is_write=True)
         checks = None
-        if self._checked is not None:
+        if self.is_checked:
             committed = transaction.id() - 1
             meta = current_meta(self._descriptor, committed, self._page_bytes)
-            checks = self._checks(transaction, meta, committed, is_writer=True)
+            checks = self._checks(self._own, transaction, meta, committed, is_writer=True)
         return LmdbWriteTransaction(
             transaction,
             self._databases,
-            self._read_ahead,
+            self._own.read_ahead,
             self._file,
             keys=self.keys,
             observe_commit=self._observe_commit,
@@ -252,10 +283,7 @@ class LmdbBackend:
         except FileNotFoundError:
             # On a bind mount from Windows, this happens to a reader that has yet to reopen a replaced store.
             file_bytes = pages * self._page_bytes
-        if (
-            self._checked is not None
-            and pages * self._page_bytes > file_bytes + _UNWRITTEN_BYTES_MAX
-        ):
+        if self.is_checked and pages * self._page_bytes > file_bytes + _UNWRITTEN_BYTES_MAX:
             raise damage(_BEYOND_THE_END)
         return BackendSize(
             file_bytes,
@@ -289,7 +317,7 @@ class LmdbBackend:
 
     def copy(self, directory: Path) -> None:
         """Write a compacted copy into an existing empty directory, without blocking other processes."""
-        self._read_ahead.begin_scan()
+        self._own.read_ahead.begin_scan()
         self._environment.copy(str(directory), compact=True)
 
     def begin_copy(self) -> LmdbCopy:
@@ -299,36 +327,9 @@ class LmdbBackend:
     def pairs_after(
         self, table: Table, last: Pair | None, *, pairs_max: int, bytes_max: int
     ) -> list[Pair]:
-        """Return a table's key-value pairs in order, starting after ``last``, or at the beginning if it is None.
-
-        Reading stops after ``pairs_max`` pairs, or as soon as the total size reaches ``bytes_max``, so a short result
-        does not indicate the end of the table. Values are returned as stored. They are verified only on disk.
-        """
+        """Call `LmdbReadTransaction.pairs_after` in a transaction of its own."""
         with self.read() as transaction:
-            self._read_ahead.begin_scan()
-            rows = transaction.stored(table)
-            key, value = last or (b"", b"")
-            if table in MULTI_VALUE_TABLES:
-                found = iter(rows.pairs_from((key, value + b"\0"), None, pairs_max))
-            else:
-                found = rows.scan(b"" if last is None else key + b"\0", None)
-            pairs: list[Pair] = []
-            total = 0
-            for pair in islice(found, pairs_max):
-                pairs.append(pair)
-                total += len(pair[0]) + len(pair[1])
-                if total >= bytes_max:
-                    break
-            # The checks of the index verify the records.
-            if (
-                rows.is_checked
-                and pairs
-                and table is not Table.REV
-                and table not in MULTI_VALUE_TABLES
-            ):
-                for _ in transaction.table(table).scan(pairs[0][0], pairs[-1][0]):
-                    pass
-            return pairs
+            return transaction.pairs_after(table, last, pairs_max=pairs_max, bytes_max=bytes_max)
 
     def append_pairs(self, table: Table, pairs: list[Pair]) -> None:
         """Append key-value pairs in a separate transaction. They must sort after all existing pairs."""
@@ -479,6 +480,40 @@ class LmdbReadTransaction:
         if self._checks is None:
             return LmdbReadTable(self._transaction, database, self._read_ahead, table)
         return CheckedTable(self._transaction, database, self._read_ahead, table, self._checks)
+
+    def pairs_after(
+        self, table: Table, last: Pair | None, *, pairs_max: int, bytes_max: int
+    ) -> list[Pair]:
+        """Return a table's key-value pairs in order, starting after ``last``, or at the beginning if it is None.
+
+        Reading stops after ``pairs_max`` pairs, or as soon as the total size reaches ``bytes_max``, so a short result
+        does not indicate the end of the table. Values are returned as stored. They are verified only on disk.
+        """
+        self._read_ahead.begin_scan()
+        rows = self.stored(table)
+        key, value = last or (b"", b"")
+        if table in MULTI_VALUE_TABLES:
+            found = iter(rows.pairs_from((key, value + b"\0"), None, pairs_max))
+        else:
+            found = rows.scan(b"" if last is None else key + b"\0", None)
+        pairs: list[Pair] = []
+        total = 0
+        for pair in islice(found, pairs_max):
+            pairs.append(pair)
+            total += len(pair[0]) + len(pair[1])
+            if total >= bytes_max:
+                break
+        # The checks of the index verify the records.
+        if rows.is_checked and pairs and table is not Table.REV and table not in MULTI_VALUE_TABLES:
+            for _ in self.table(table).scan(pairs[0][0], pairs[-1][0]):
+                pass
+        return pairs
+
+    @property
+    def trees(self) -> Trees:
+        """The pages of this transaction. The store must be on disk."""
+        assert self._checks is not None
+        return self._checks.trees
 
     def rows_count(self, table: Table) -> int:
         """Return a table's row count, as recorded in the file."""

@@ -41,6 +41,7 @@ from zetcd.runtime.lmdb.backend import LmdbBackend, LmdbReadTransaction, LmdbWri
 from zetcd.runtime.lmdb.encoded_table import encoded_table
 from zetcd.runtime.lmdb.failures import damage
 from zetcd.runtime.lmdb.placement import Placement
+from zetcd.runtime.lmdb.preloading import Position, Preloading, position_of
 from zetcd.runtime.lmdb.table import LmdbWriteTable, Pair
 from zetcd.runtime.processes.process import trim_heap
 
@@ -184,6 +185,11 @@ class Defragmentation:
         """Abort the copy. The original store remains in use."""
         self.failure = self.failure or str(error)
 
+    @property
+    def position(self) -> Position:
+        """Where the next slice begins."""
+        return Position(self._table) if self._last is None else position_of(self._table, self._last)
+
     def covers(self, table: Table) -> bool:
         """Whether changes to ``table`` may need to be mirrored in the copy."""
         return table <= self._table and not self.failure
@@ -279,7 +285,7 @@ class _MirroredTransaction(LmdbWriteTransaction):
 class DefragmentableStore:
     """The backend used by the writer. Its underlying file can be replaced while it is in use."""
 
-    def __init__(
+    def __init__(  # noqa: PLR0913 - independent of each other, by name
         self,
         backend: LmdbBackend,
         directory: Path,
@@ -288,6 +294,7 @@ class DefragmentableStore:
         slice_pairs_max: int = SLICE_PAIRS_MAX,
         removes_old: bool = True,
         placement: Placement | None = None,
+        preloads: bool = False,
     ) -> None:
         """Take ownership of the ``backend`` for ``directory``, and remove any files left behind by a crash.
 
@@ -299,8 +306,10 @@ class DefragmentableStore:
             removes_old: Whether to remove the old file after replacing it. Freeing a large file is slow, so pass False
                 to leave this to another process (see `replaced_stores`).
             placement: Determines where copies are created. By default, they are created next to ``directory``.
+            preloads: Whether a thread reads ahead of background work while the store is on disk (`preloading`).
         """
         self._backend = backend
+        self.preloading = Preloading(backend, is_wanted=preloads)
         self._observe_commit: Callable[[float], None] | None = None
         self._directory = directory
         self._map_bytes = map_bytes
@@ -339,7 +348,7 @@ class DefragmentableStore:
         LMDB would otherwise retain up to 512 MiB of pages until the environment is closed.
         """
         if self._defragmentation is None:
-            self._backend.close()
+            self._close_backend()
             self._open()
             trim_heap()
 
@@ -356,6 +365,10 @@ class DefragmentableStore:
         """Close the store, aborting any copy in progress."""
         if self._defragmentation is not None:
             self._abort(self._defragmentation)
+        self._close_backend()
+
+    def _close_backend(self) -> None:
+        self.preloading.close()
         self._backend.close()
 
     # --- replacing the file -----------------------------------------------------------------------
@@ -369,6 +382,12 @@ class DefragmentableStore:
     def slice_pairs(self) -> int:
         """The number of pairs in the latest slice of the copy in progress. Large values end a slice early."""
         return 0 if self._defragmentation is None else self._defragmentation.slice_pairs
+
+    def is_slice_loaded(self) -> bool:
+        """Return whether `defragment_step` can run without waiting for the disk. If not, ask again soon."""
+        running = self._defragmentation
+        assert running is not None
+        return bool(running.failure) or self.preloading.has_copy(running.position)
 
     def begin_defragmentation(self) -> None:
         """Start defragmenting the store. Only one defragmentation can run at a time.
@@ -424,14 +443,14 @@ class DefragmentableStore:
         There must be no transaction or copy in progress.
         """
         assert self._defragmentation is None
-        self._backend.close()
+        self._close_backend()
         move()
         self._open()
 
     def _switch(self, done: Defragmentation, old: Path | None) -> None:
         """Switch to the copy that has replaced the store. There must be no open transactions."""
         self._defragmentation = None
-        self._backend.close()
+        self._close_backend()
         # Reopen the copy, because its map size may have been reduced while both files were mapped.
         done.copy.close()
         self._open()
@@ -449,6 +468,7 @@ class DefragmentableStore:
             has_values=False,
             is_on_disk=self._backend.is_on_disk,
         )
+        self.preloading = Preloading(self._backend, is_wanted=self.preloading.is_wanted)
         if self._observe_commit is not None:
             self._backend.observe_commits(self._observe_commit)
 

@@ -4,7 +4,7 @@ from __future__ import annotations
 
 import pytest
 
-from zetcd.actors.apply.pace import SLICE_SECONDS, SlicePacer
+from zetcd.actors.apply.pace import BACKLOG_MAX, SLICE_SECONDS, SlicePacer
 
 
 @pytest.mark.parametrize("cost", [1e-6, 20e-6, 300e-6])
@@ -77,3 +77,15 @@ def test_a_task_hurries_for_its_least_patient_client_and_the_next_task_rests_aga
     pace.record_batch(1_000_000)
     pace.finished()
     assert pause_after_slice(pace) == 10
+
+
+def test_a_task_that_waits_for_the_disk_blocks_writes_only_when_it_is_far_behind():
+    pace = SlicePacer(100)
+    pace.record_batch(BACKLOG_MAX)
+    assert pace.is_behind
+    assert pace.wait_until(7.0)
+    assert (pace.is_behind, pace.wake_at()) == (False, 7.0)
+    pace.record_slice(7.0, SLICE_SECONDS)
+    assert pace.is_behind
+    pace.record_batch(8 * BACKLOG_MAX)
+    assert not pace.wait_until(8.0)
