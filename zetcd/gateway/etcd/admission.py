@@ -27,6 +27,7 @@ from zetcd.gateway.transport.http import HTTP_TOKENS
 from zetcd.health.serving import Requirement
 
 _LOGIN_PATH: Final = "/etcdserverpb.Auth/Authenticate"
+_LEASE_LIST_PATH: Final = "/etcdserverpb.Lease/LeaseLeases"
 #: clientv3 gives up a watch if the login before it fails with one of etcd's errors, and a single renewal likewise.
 _FRAGILE_PATHS: Final = (_LOGIN_PATH, "/etcdserverpb.Lease/LeaseKeepAlive")
 
@@ -85,6 +86,8 @@ class Admission:
         self, token: int, head: Head, need: Requirement, now: float, deadline: float | None
     ) -> bool:
         """Send away a call that would wait here for a leader, if its client repeats it. Return whether it was."""
+        if head.method.path == _LEASE_LIST_PATH:
+            need = Requirement.LOCAL  # Without a quorum, the router lists the local leases.
         if not (self._state.waits_for_leader(need) and keeps_retrying(token, head)):
             return False
         is_overdue = self._service.leader_absence.has_timed_out

@@ -65,10 +65,10 @@ def cut_off(seconds):
     return stage
 
 
-def begin(stage, call, *metadata):
+def begin(stage, call, *metadata, service="KV"):
     peer = stage.peer()
     peer.now = stage.now
-    peer.send(headers(1, header_block(f"/etcdserverpb.KV/{call[0]}", *metadata)))
+    peer.send(headers(1, header_block(f"/etcdserverpb.{service}/{call[0]}", *metadata)))
     peer.send(data(1, message(call[1].SerializeToString()), is_last=True))
     stage.turn()
     return peer
@@ -102,6 +102,13 @@ def test_a_serializable_read_is_still_served(client):
     stage = cut_off(4)
     peer = begin(stage, ("Range", pb.RangeRequest(key=b"k", serializable=True)), client)
     assert ending(stage, peer, 0.1) == ""
+
+
+@pytest.mark.parametrize("client", [CLIENTV3, OWN_CLIENT])
+def test_leases_are_still_listed(client):
+    stage = cut_off(4)
+    peer = begin(stage, ("LeaseLeases", pb.LeaseLeasesRequest()), client, service="Lease")
+    assert ending(stage, peer, 1.1) == ""
 
 
 def test_a_proposed_write_is_never_sent_away():
