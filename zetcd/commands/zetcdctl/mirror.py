@@ -13,7 +13,7 @@ from typing import Final, TypedDict, Unpack
 import click
 from msgspec.structs import replace
 
-from zetcd.client import Client
+from zetcd.client import Client, Watch
 from zetcd.client.requests import delete, prefix_range, put, watch_request
 from zetcd.commands.zetcdctl.cli import Cli, Flags, command, emit, number, raw_bytes
 from zetcd.commands.zetcdctl.exits import Exit, bad_arguments, warn
@@ -97,20 +97,34 @@ class Mirror:
         """Mirror changes one revision at a time, beginning at ``start``, until an error occurs."""
         key, range_end = prefix_range(self.prefix)
         request = watch_request(key, range_end=range_end, start_revision=start)
-        twins = self.twins
         with self.source.open_watch(request) as watch:
             while True:
-                if twins and twins.lapsed:
-                    lapsed, twins.lapsed = twins.lapsed, set()
-                    self.copy_leased_keys(start, lapsed)
-                wake_at = min(self._report_at, twins.due_at if twins else math.inf)
-                response = watch.next(max(0.0, wake_at - time.monotonic()))
+                self._replace_lapsed(start)
+                events = self._next_events(watch)
                 self._tend()
-                events = response.events if response else ()
+                if self.twins:
+                    # One round trip for each new lease would let the mirror fall behind on a long link.
+                    self.twins.of({each.kv.lease for each in events} - {0})
                 for revision, together in groupby(events, lambda event: event.kv.mod_revision):
+                    self._replace_lapsed(start)
                     for batch in batches(map(self._change, together), self.operations_max):
                         self._write(batch)
                     start = revision + 1
+
+    def _next_events(self, watch: Watch) -> list[Event]:
+        """Wait for events until other work is due, and return about a page of those that have arrived."""
+        wake_at = min(self._report_at, self.twins.due_at if self.twins else math.inf)
+        events: list[Event] = []
+        seconds = max(0.0, wake_at - time.monotonic())
+        while len(events) < _PAGE_KEYS and (response := watch.next(seconds)):
+            events += response.events
+            seconds = 0.0
+        return events
+
+    def _replace_lapsed(self, before: Revision) -> None:
+        if self.twins and self.twins.lapsed:
+            lapsed, self.twins.lapsed = self.twins.lapsed, set()
+            self.copy_leased_keys(before, lapsed)
 
     def _change(self, event: Event) -> Change:
         is_deleted = event.type is EventType.DELETE

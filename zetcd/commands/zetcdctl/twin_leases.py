@@ -24,6 +24,7 @@ from zetcd.messages.lease import (
 @dataclass(slots=True)
 class _Twin:
     id: LeaseID
+    ttl: int
     renew_at: float
 
 
@@ -53,14 +54,19 @@ class TwinLeases:
             if isinstance(grant, ZetcdError):
                 raise grant
             assert isinstance(grant, LeaseGrantResponse)
-            twin = self._twins[lease] = _Twin(grant.id, begun + grant.ttl * RENEW_SHARE)
+            twin = self._twins[lease] = _Twin(grant.id, grant.ttl, begun + grant.ttl * RENEW_SHARE)
             self.due_at = min(self.due_at, twin.renew_at)
         return {each: self._twins[each].id for each in leases}
 
     def renew_when_due(self) -> None:
+        """If a twin is due, also renew those that are halfway there, because each pass holds up the copying."""
         now = time.monotonic()
         if now >= self.due_at:
-            self.renew(lease for lease, twin in self._twins.items() if twin.renew_at <= now)
+            self.renew(
+                lease
+                for lease, twin in self._twins.items()
+                if twin.renew_at - twin.ttl * RENEW_SHARE / 2 <= now
+            )
 
     def renew(self, leases: Iterable[LeaseID]) -> None:
         """Renew the twins whose originals the source confirms, and forget those that have ended on either side."""
