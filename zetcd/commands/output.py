@@ -48,3 +48,16 @@ def emit(output: bytes) -> None:
     sys.stdout.flush()
     sys.stdout.buffer.write(output)
     sys.stdout.buffer.flush()
+
+
+def finish_output(code: int, failure_code: int) -> int:
+    """Flush stdout, and return the exit code, which is ``failure_code`` if a successful command has lost output."""
+    try:
+        sys.stdout.flush()
+    except OSError as error:
+        # Discard the rest, because the interpreter's own flush would fail too, and print a traceback.
+        os.dup2(os.open(os.devnull, os.O_WRONLY), sys.stdout.fileno())
+        if not code and not isinstance(error, BrokenPipeError):
+            sys.stderr.write(f"Error: {error}\n")
+        return code or failure_code
+    return code

@@ -72,6 +72,8 @@ def open_snapshot(
                 f"{path} has no trailing digest. Either the file was copied from a data directory, or it is "
                 "truncated (use --skip-hash-check if it was copied)"
             )
+        if verifies and 0 < size % SECTOR_BYTES < DIGEST_BYTES and size > SECTOR_BYTES:
+            raise CorruptSnapshot(f"{path} is truncated: it has only a part of its trailing digest")
         data_bytes = size - DIGEST_BYTES if has_digest else size
         with closing(JobThread[None]()) as thread:
             if verifies and has_digest:

@@ -16,7 +16,7 @@ import zetcd
 from zetcd.commands.etcd_image import is_in_etcd_image, warn_if_outside_volume
 from zetcd.commands.flag_commands import FlagCommand, FlagGroup, GoRange, integer
 from zetcd.commands.flag_parser import Flag, first_word
-from zetcd.commands.output import prepare_streams
+from zetcd.commands.output import finish_output, prepare_streams
 from zetcd.commands.progress_bars import ProgressBars
 from zetcd.commands.recovery.options import recovery_from, recovery_options
 from zetcd.commands.zetcdctl.table import draw
@@ -180,7 +180,7 @@ def hashkv(file: Path, revision: int, write_out: str, *, is_json: bool) -> None:
 
     The result differs from the hash that zetcd members compute for the same key history.
     """
-    with open_snapshot(file, verifies=False, is_looked_up=True) as reader:
+    with open_snapshot(file, verifies=True, is_looked_up=True) as reader:
         found = hash_kv(reader, revision)
     _show(
         "json" if is_json else write_out,
@@ -544,7 +544,7 @@ def run(arguments: list[str]) -> int:
 def main() -> None:
     """Run zetcdutl with the arguments in ``sys.argv``."""
     prepare_streams()
-    sys.exit(run(sys.argv[1:]))
+    sys.exit(finish_output(run(sys.argv[1:]), ExitCode.FAILED))
 
 
 if __name__ == "__main__":

@@ -154,6 +154,8 @@ def test_a_cut_or_altered_file_is_refused_and_leaves_nothing(
     assert code == ExitCode.CORRUPTION
     assert capsys.readouterr().err.startswith("Error: zetcd: a snapshot file is damaged")
     assert not list(tmp_path.glob("a*"))
+    for command in (["snapshot", "status"], ["hashkv"], ["import", f"--data-dir={tmp_path}/a"]):
+        assert run([*command, str(file)]) == ExitCode.CORRUPTION, command
 
 
 def test_an_altered_file_can_be_taken_all_the_same(file: Path, tmp_path: Path) -> None:
