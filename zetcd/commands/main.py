@@ -5,17 +5,19 @@ Imports are lazy, so that ``zetcd --help`` responds immediately.
 
 from __future__ import annotations
 
+import errno
 import os
 import sys
 import time
 from importlib import import_module
 from pathlib import Path
-from typing import TYPE_CHECKING, Final, NoReturn, cast
+from typing import TYPE_CHECKING, Any, Final, NoReturn, cast
 
 import click
 
 from zetcd import __version__
 from zetcd.commands.lean_start import collector_paused, import_structlog_without_rich
+from zetcd.commands.output import finish_output
 from zetcd.common.compiled import kind_of_modules
 from zetcd.errors import ConfigError, ExitCode, Problem, require_asserts
 from zetcd.runtime.processes.core_files import forbid_core_files
@@ -58,6 +60,22 @@ class LazyGroup(click.Group):
             module, attribute = _LAZY_COMMANDS[cmd_name]
             return cast(click.Command, getattr(import_module(module), attribute))
         return super().get_command(ctx, cmd_name)
+
+    def __call__(self, *arguments: Any, **settings: Any) -> NoReturn:  # noqa: ANN401 - click's own signature
+        """Run as the program. A full disk is no bug, so it gets a message instead of a traceback."""
+        code = 0
+        try:
+            self.main(*arguments, **settings)
+        except SystemExit as ending:
+            if not isinstance(ending.code, int):
+                raise
+            code = ending.code
+        except OSError as error:
+            if error.errno not in (errno.ENOSPC, errno.EDQUOT):
+                raise
+            click.echo(f"Error: {error}", err=True)
+            code = ExitCode.FAILED
+        sys.exit(code if sys.stdout is None else finish_output(code, ExitCode.FAILED))
 
 
 @click.group(cls=LazyGroup, context_settings={"help_option_names": ["-h", "--help"]})

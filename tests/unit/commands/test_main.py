@@ -228,3 +228,18 @@ def test_config_check_finds_a_key_file_that_is_not_utf_8(tmp_path: Path) -> None
     assert result.exit_code == ExitCode.CONFIG
     assert "encryption-key-file" in result.output
     assert "UTF-8" in result.output
+
+
+@pytest.mark.parametrize(
+    ("command", "code"),
+    [
+        ("zetcd version", 1),
+        ("zetcd etcd --version", 1),
+        ("zetcdutl version", 1),
+        ("zetcdctl version", 6),
+    ],
+)
+def test_output_to_a_full_disk_fails_with_one_line(command: str, code: int) -> None:
+    line = f"unset PYTHONUNBUFFERED; {Path(sys.executable).parent}/{command} >/dev/full"
+    done = subprocess.run(["sh", "-c", line], capture_output=True, text=True, check=False)
+    assert (done.returncode, done.stderr.count("\n"), done.stderr[:7]) == (code, 1, "Error: ")

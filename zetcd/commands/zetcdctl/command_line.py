@@ -2,7 +2,6 @@
 
 from __future__ import annotations
 
-import os
 import sys
 from contextlib import suppress
 from importlib import import_module
@@ -106,9 +105,6 @@ def run(arguments: list[str], spent_seconds: float = 0.0) -> int:
     except (KeyboardInterrupt, click.Abort):
         return Exit.INTERRUPTED
     except BrokenPipeError:
-        # The pipe was closed by the reading process. Discard any further output, because even the final flush on exit
-        # would fail.
-        os.dup2(os.open(os.devnull, os.O_WRONLY), sys.stdout.fileno())
         return Exit.IO
     except OSError as error:
         return _end(str(error), Exit.IO)

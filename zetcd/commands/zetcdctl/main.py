@@ -11,7 +11,8 @@ import sys
 import time
 from importlib import import_module
 
-from zetcd.commands.output import prepare_streams
+from zetcd.commands.output import finish_output, prepare_streams
+from zetcd.commands.zetcdctl.exits import Exit
 from zetcd.commands.zetcdctl.quick_get import quick_get
 
 # Avoid importing `typing`, which would add milliseconds to the fast path for reads.
@@ -49,7 +50,7 @@ def main() -> None:
         code = run(arguments, spent_seconds)
     else:
         gc.freeze()  # The interpreter collects garbage at exit, even if collection is disabled.
-    sys.exit(code)
+    sys.exit(finish_output(code, Exit.IO))
 
 
 if __name__ == "__main__":

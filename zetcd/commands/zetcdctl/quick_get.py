@@ -8,7 +8,6 @@ retried.
 
 from __future__ import annotations
 
-import os
 import sys
 from collections.abc import Mapping, Sequence
 
@@ -40,8 +39,6 @@ def quick_get(arguments: Sequence[str], environment: Mapping[str, str]) -> int |
     except OSError as error:
         if not isinstance(error, BrokenPipeError):
             sys.stderr.write(f"Error: {error}\n")
-        # Redirect stdout to /dev/null so that flushing it at exit does not fail as well.
-        os.dup2(os.open(os.devnull, os.O_WRONLY), sys.stdout.fileno())
         return Exit.IO
     return Exit.SUCCESS
 
