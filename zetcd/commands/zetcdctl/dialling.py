@@ -20,6 +20,8 @@ from zetcd.messages.cluster import StatusRequest
 _HEAD_START_SECONDS: Final = 0.25
 #: The time that a call gets after the dialling has used up the timeout, so that it can report the reason.
 _CALL_SECONDS_MIN: Final = 0.05
+#: The time that a call gets at least if a member has answered. With less, a write would be sent only to be abandoned.
+_ANSWERED_SECONDS_MIN: Final = 0.4
 
 
 class _Dialler(Client):
@@ -67,7 +69,8 @@ def dial(options: ClientOptions, seconds: float) -> Client:
         for each in diallers:
             if each is not chosen:
                 threading.Thread(target=each.close).start()  # Closing waits for unsent frames.
-    chosen.seconds_left = max(deadline - time.monotonic(), _CALL_SECONDS_MIN)
+    least = min(_ANSWERED_SECONDS_MIN, options.timeout) if chosen.has_answer else _CALL_SECONDS_MIN
+    chosen.seconds_left = max(deadline - time.monotonic(), least)
     return chosen
 
 

@@ -14,7 +14,7 @@ from zetcd.client.ports import PortService, address_of, service_at
 #: The pause before an address that did not answer is probed again.
 _RETRY_SECONDS: Final = 0.1
 #: How long silent addresses can delay a command after another address has answered.
-_GRACE_SECONDS: Final = 1.0
+_GRACE_SECONDS: Final = 0.25
 
 
 def probed_scheme(endpoints: str, timeout: float) -> str:
