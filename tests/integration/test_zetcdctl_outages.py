@@ -40,6 +40,18 @@ def test_a_job_succeeds_although_its_only_member_and_leader_is_killed(cluster, t
         assert holder.wait() == 0
 
 
+def test_a_job_keeps_its_exit_code_if_its_lock_cannot_be_released(cluster, tmp_path):
+    member = cluster.members[0]
+    script = f"echo started; until [ -e {tmp_path}/done ]; do sleep 0.1; done; exit 7"
+    arguments = ("lock", "kept", "--ttl=1h", "--keep-running", "--", "sh", "-c", script)
+    with Control([member.endpoint]).started(*arguments) as holder:
+        holder.lines(1)
+        cluster.kill(member)
+        (tmp_path / "done").touch()
+        assert holder.wait() == 7
+    cluster.restart(member)
+
+
 def test_no_command_reports_success_without_a_quorum(cluster):
     survivor, *others = cluster.members
     for each in others:

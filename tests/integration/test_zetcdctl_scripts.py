@@ -272,6 +272,24 @@ def test_keeping_a_lost_lease_alive_fails(cluster, client):
         assert keeper.wait() == Exit.ERROR
 
 
+def test_keeping_a_lease_alive_says_that_it_cannot_begin(silent):
+    arguments = ("lease", "keep-alive", "1f", "--command-timeout=0.2s")
+    with Control([f"tcp://{silent}"]).started(*arguments) as keeper:
+        warning = keeper.lines(1)[0]
+        assert (warning.startswith("Warning: "), silent in warning) == (True, True)
+
+
+@pytest.mark.parametrize(("rest", "code"), [("put job/b 2\n", Exit.INVALID_INPUT), ("\n \n", 0)])
+def test_a_transaction_ignores_only_blank_lines_after_its_end(
+    cluster, client, tmp_path, rest, code
+):
+    (tmp_path / "input").write_text(f"\nput job/a 1\n\n\n\n{rest}")
+    under = ("sh", "-c", f'exec "$@" <{tmp_path}/input', "sh")
+    with Control(cluster.endpoints).started("txn", under=under) as running:
+        assert running.wait() == code
+    assert len(contenders(client)) == (not code)
+
+
 @pytest.mark.parametrize(
     ("command", "text", "code"),
     [
@@ -302,7 +320,7 @@ def test_output_to_a_full_disk_fails_with_a_message(cluster):
     under = ("env", "-u", "PYTHONUNBUFFERED", "sh", "-c", 'exec "$@" >/dev/full', "sh")
     with Control(cluster.endpoints).started("put", "key", "value", under=under) as running:
         assert running.lines(1)[0].startswith("Error: ")
-        assert running.wait() != 0
+        assert running.wait() == Exit.IO
 
 
 def mirror_of(cluster, *flags):
@@ -334,6 +352,16 @@ def test_a_mirrored_lease_is_renewed_replaced_and_left_to_expire(cluster, client
         assert mirror.interrupt() == Exit.INTERRUPTED
         assert ": 3." in mirror.lines(1)[0]
         wait_until(lambda: not client.get("job/to/lock").kvs)
+
+
+def test_a_mirror_grants_the_twins_of_its_backlog_together(cluster, client):
+    """The first write fails, because its key is empty, so the twin can only come from a look ahead."""
+    start = client.put("job/from/", "").header.revision
+    client.put("job/from/lock", "", lease=client.lease_grant(4321).id)
+    flags = ("--prefix=job/from/", "--no-dest-prefix", f"--rev={start}", cluster.endpoints[0])
+    assert Control(cluster.endpoints).run("make-mirror", *flags).returncode == Exit.ERROR
+    ttls = [client.time_to_live(each).granted_ttl for each in client.leases().leases]
+    assert ttls.count(4321) == 2
 
 
 def test_a_resumed_mirror_copies_leased_keys_again(cluster, client):

@@ -5,10 +5,10 @@ from __future__ import annotations
 import click
 
 from zetcd.commands.zetcdctl.cli import Cli, command, emit, parse_lease, seconds
-from zetcd.commands.zetcdctl.exits import CtlError, Exit, bad_arguments
+from zetcd.commands.zetcdctl.exits import CtlError, Exit, bad_arguments, warn
 from zetcd.commands.zetcdctl.groups import CtlGroup
 from zetcd.commands.zetcdctl.printer import LeaseRevoked, TimeToLive
-from zetcd.errors import LeaseNotFound, NotConnected, ZetcdError
+from zetcd.errors import LeaseNotFound, NotConnected, RetryClass, ZetcdError
 
 
 @click.group("lease", cls=CtlGroup, short_help="Lease related commands")
@@ -100,12 +100,23 @@ def keep_alive(cli: Cli, arguments: tuple[str, ...], *, once: bool) -> None:
         cli.show(renewal)
         return
     try:
+        _check_renewal(cli, lease_id)
         for renewal in cli.client.keep_alive(lease_id):
             cli.show(renewal)
     except LeaseNotFound:
         if cli.is_simple:
             emit(b"lease %016x expired or revoked.\n" % lease_id)
         raise CtlError(f"lease {lease_id:016x} is no longer kept alive") from None
+
+
+def _check_renewal(cli: Cli, lease_id: int) -> None:
+    """Report why renewals fail. Until one succeeds, the TTL is unknown, so they are retried without a limit."""
+    try:
+        cli.client.keep_alive_once(lease_id)
+    except ZetcdError as error:
+        if error.retry is RetryClass.NEVER:
+            raise
+        warn(f"lease {lease_id:016x} has not been renewed yet, and may expire: {error}")
 
 
 for each in (grant, revoke, timetolive, list_leases, keep_alive):

@@ -112,7 +112,18 @@ def lock(cli: Cli, arguments: tuple[str, ...], *, ttl: int | None, keep_running:
             handlers.enter_context(stoppable(job.on_signal, job.signals))
         except Stopped:
             raise (job.not_started() if job else _interrupted()) from None
-        return _run_fenced(job, tenure) if keep_running else _run_guarded(job, tenure, session)
+        code = _run_fenced(job, tenure) if keep_running else _run_guarded(job, tenure, session)
+        try:
+            session.close()
+        except ZetcdError as error:
+            session.orphan()
+            # The code for a failed connection would say that the job never ran.
+            raise CtlError(
+                f"{job.name} exited with {code}, but the lock {quote(tenure.key)} could not be released, and will "
+                f"expire instead: {error}",
+                code or Exit.ERROR,
+            ) from error
+        return code
 
 
 def _run_guarded(job: Job, tenure: Tenure, session: LeaseSession) -> int:

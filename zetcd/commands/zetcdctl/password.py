@@ -39,7 +39,11 @@ def read_new_password(user: str, *, is_interactive: bool) -> str:
 
 
 def _line() -> str:
-    return next(read_input(by_line=True), b"").rstrip(b"\r\n").decode("utf-8", "surrogateescape")
+    try:
+        return next(read_input(by_line=True), b"").rstrip(b"\r\n").decode()
+    except UnicodeDecodeError:
+        # The client's own error would quote the password.
+        raise bad_arguments("the password is not valid UTF-8") from None
 
 
 @contextmanager

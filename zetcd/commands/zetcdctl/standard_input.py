@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import sys
 from collections.abc import Iterator
+from select import select
 from typing import Final
 
 from zetcd.commands.zetcdctl.exits import CtlError
@@ -34,3 +35,13 @@ def read_input(*, by_line: bool) -> Iterator[bytes]:
         # A short block ends the input. At a terminal, another read would wait for a second Ctrl-D.
         if not by_line and len(part) < _BLOCK_BYTES:
             return
+
+
+def waiting_line() -> bytes:
+    """Return the next line that is not blank, or nothing if that would mean waiting for the writer."""
+    stream, left = sys.stdin.buffer, _BLOCK_BYTES
+    while left > 0 and select([stream], [], [], 0)[0] and (part := stream.read1(_BLOCK_BYTES)):  # type: ignore[union-attr]
+        if text := part.lstrip():
+            return bytes(text.splitlines()[0])
+        left -= len(part)
+    return b""

@@ -10,11 +10,14 @@ import click
 
 from zetcd.commands.zetcdctl.cli import Cli, command
 from zetcd.commands.zetcdctl.exits import bad_arguments
-from zetcd.commands.zetcdctl.standard_input import read_input
+from zetcd.commands.zetcdctl.standard_input import read_input, waiting_line
 from zetcd.commands.zetcdctl.txn_syntax import invalid, parse_compare, parse_operation
+from zetcd.common.go_text import quote
 from zetcd.messages.kv import TxnRequest, TxnResponse
 
 T = TypeVar("T")
+
+_SHOWN_BYTES: Final = 60
 
 #: The prompts for the three sections. They are only shown with ``--interactive``.
 PROMPTS: Final = (
@@ -65,6 +68,7 @@ def stdin_lines() -> Iterator[str]:
 @click.option(
     "-i", "--interactive", is_flag=True, help="prompt for each section of the transaction"
 )
+# The manual of 0.12.0 tells scripts to pass this flag.
 @click.option("--strict", is_flag=True, hidden=True, expose_value=False)
 @click.pass_obj
 def txn(cli: Cli, arguments: tuple[str, ...], *, interactive: bool) -> None:
@@ -87,4 +91,9 @@ def txn(cli: Cli, arguments: tuple[str, ...], *, interactive: bool) -> None:
 
     _ = cli.credentials  # A password precedes the transaction in the input.
     request = read_txn(stdin_lines(), prompt)
+    if not interactive and (surplus := waiting_line()):
+        raise invalid(
+            f"{quote(surplus[:_SHOWN_BYTES])} follows the third section, so nothing was executed. Check the blank "
+            "lines, and run txn once for each transaction"
+        )
     cli.show(cli.client.call(request, TxnResponse))

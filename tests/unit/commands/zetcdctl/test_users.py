@@ -133,7 +133,11 @@ def test_a_password_is_a_whole_line_of_stdin(flag: str, typed: io.BytesIO) -> No
 
 @pytest.mark.parametrize(
     ("lines", "said"),
-    [(b"\n", "empty password"), (b"a\nb\n", "given passwords are different")],
+    [
+        (b"\n", "empty password"),
+        (b"a\nb\n", "given passwords are different"),
+        (b"\xff\n", "the password is not valid UTF-8"),
+    ],
 )
 def test_a_password_that_is_none_is_refused(
     lines: bytes, said: str, typed: io.BytesIO, capsys: pytest.CaptureFixture[str]
