@@ -139,3 +139,72 @@ DELIBERATE: dict[str, Callable[[Met], bool]] = {
         and DAMAGED in met.line.words
     ),
 }
+
+
+class Script(NamedTuple):
+    """A shell script that shows a difference, and its output with each tool as ``$CTL``."""
+
+    text: str
+    ours: str
+    theirs: str
+
+
+_MIRROR = """
+$CTL put from/k v --lease "$($CTL lease grant 600 | cut -d' ' -f2)" >&2
+$CTL make-mirror --prefix from/ --dest-prefix to/ "$ETCDCTL_ENDPOINTS" >&2 &
+until $CTL get to/k | grep -q v; do sleep 0.1; done
+kill $!; wait $!; code=$?
+"""
+_PASSWORD = """
+echo 'two words' | $CTL user add root --interactive=false >&2; $CTL auth enable >&2
+for each in 'two words' two; do $CTL --user "root:$each" auth disable >&2 && echo "$each" && break; done
+"""
+
+#: The differences that no generated line shows. Those without a script need a signal, an outage or a long wait.
+IN_SCRIPTS: dict[str, Script | None] = {
+    "SIGINT or SIGTERM while `lock` or `elect` waits": None,
+    "a signal while the job of `lock` runs": None,
+    "a signal kills the job": Script("$CTL lock l -- sh -c 'kill $$'; echo $?", "143", "255"),
+    "the job reads stdin": Script("echo typed | $CTL lock l cat", "typed", ""),
+    "the lock is lost under a job": Script(
+        "$CTL lock l -- sh -c '$CTL del $ETCD_LOCK_KEY' >&2; echo $?", "1", "0"
+    ),
+    "the default TTL of a job's lock": Script(
+        "$CTL lock l -- sh -c '$CTL lease timetolive ${ETCD_LOCK_KEY#l/}' | grep -o 'TTL([0-9]*s)'",
+        "TTL(60s)",
+        "TTL(10s)",
+    ),
+    "the key of `lock` or `elect` is deleted": None,
+    "the lease of `lease keep-alive` ends": Script(
+        "$CTL lease keep-alive 1 >&2; echo $?", "1", "0"
+    ),
+    "the first renewal of `lease keep-alive` gets no answer": None,
+    "the program of `watch KEY -- PROGRAM` fails": None,
+    "SIGINT in other commands, such as `watch`, `lease keep-alive`, `make-mirror` and `defrag`": None,
+    "the member of `snapshot save` has no quorum": None,
+    "SIGINT in `snapshot save`": None,
+    "SIGINT in `check perf`": None,
+    "the output is a closed pipe": None,
+    "the output is on a full disk": Script("$CTL version >/dev/full; echo $?", "6", "0"),
+    "the input of `txn` goes on after the third section": Script(
+        r"input=$(mktemp); printf '\n\n\nput k v\n' >$input; $CTL txn <$input >&2; echo $?; rm $input",
+        "3",
+        "0",
+    ),
+    "the input of `watch -i` ends after a whole line": None,
+    "`user add` or `user passwd` with `--interactive=false`": Script(_PASSWORD, "two words", "two"),
+    "`make-mirror` copies a leased key": Script(
+        f"{_MIRROR} $CTL get to/k -w json | grep -c lease; $CTL del to/k >&2", "1", "0"
+    ),
+    "SIGTERM in `make-mirror`": Script(f"{_MIRROR} echo $code; $CTL del to/k >&2", "5", "143"),
+    "a member's name in the output of `member add` has characters such as `$`": Script(
+        "$CTL member add '$a' --learner --peer-urls=http://127.0.0.1:9 | grep ^ETCD_NAME",
+        "ETCD_NAME='$a'",
+        'ETCD_NAME="$a"',
+    ),
+    "`user passwd` names a user that cannot log in with a password": None,
+    "a new password is empty": Script(
+        "$CTL user add e --interactive=false </dev/null >&2; echo $?", "128", "0"
+    ),
+    "the input of `put` or `txn` exceeds 256 MiB": None,
+}
