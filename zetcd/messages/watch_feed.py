@@ -2,6 +2,8 @@
 
 from __future__ import annotations
 
+from enum import IntEnum
+
 from zetcd.common.scalars import Revision, Term, WatchID
 from zetcd.messages.base import Message
 from zetcd.messages.client import WatchRequest
@@ -40,6 +42,15 @@ class WatchInterest(Message, frozen=True, tag=210):
     is_wanted: bool
 
 
+class JoinsFragments(IntEnum):
+    """Whether a client joins fragments that it did not ask for."""
+
+    YES = 0
+    #: It gets fragments only if the alternative is an error.
+    PROBABLY = 1
+    UNKNOWN = 2
+
+
 class WatchForward(Message, frozen=True, tag=191):
     """gateway → watch: forwards a client's watch stream requests in the order in which they were received."""
 
@@ -48,8 +59,7 @@ class WatchForward(Message, frozen=True, tag=191):
     #: A revision that the cluster is known to have reached. Responses never report a lower revision, and a watch that
     #: does not specify a start revision starts after this revision.
     revision: Revision = 0
-    #: Whether the client may not understand fragments that it did not ask for.
-    needs_whole: bool = False
+    joins_fragments: JoinsFragments = JoinsFragments.YES
 
 
 class WatchResume(Message, frozen=True):
@@ -82,8 +92,7 @@ class WatchRegister(Message, frozen=True, tag=208):
     credit_messages: int
     credit_bytes: int
     watchers: tuple[WatchResume, ...] = ()
-    #: See `WatchForward`.
-    needs_whole: bool = False
+    joins_fragments: JoinsFragments = JoinsFragments.YES
 
 
 class WatchSessionClosed(Message, frozen=True, tag=192):

@@ -7,8 +7,9 @@ one of two modes:
     collecting   a watcher that did not ask for fragments gets one response, if that is not too large
     fragments    otherwise, marked fragments; nothing else is sent on the stream until the last one
 
-Some clients of the etcd API take each fragment for a complete revision, and drop the others. Their streams have
-``needs_whole`` set. They get a larger limit for one response, and beyond it a cancellation.
+Some clients of the etcd API take each fragment for a complete revision, and drop the others. Unless a client is
+known to join them (`JoinsFragments`), it gets a larger limit for one response. Beyond that, it gets fragments if it
+probably joins them, and a cancellation otherwise.
 
 The watcher always sees the revision as atomic, and sending it uses at most two responses' worth of memory.
 """
@@ -23,6 +24,7 @@ from zetcd.core.watch.past_revisions import PastRevisions
 from zetcd.core.watch.request import cancel_compacted, cancel_too_large
 from zetcd.core.watch.response import EVENT_OVERHEAD_BYTES, PreparedEvent, event_bytes, single_chunk
 from zetcd.core.watch.watcher import FROM_KEY, KeyRange, Variant, Watcher
+from zetcd.messages.watch_feed import JoinsFragments
 
 if TYPE_CHECKING:
     from zetcd.core.watch.hub import Hub
@@ -164,7 +166,7 @@ class LargeRevisions:
             self._collecting[transfer] = None
             bytes_max = _response_bytes_max(hub, watcher)
             is_too_large = (watcher.key_range, watcher.variant, bytes_max) in outline.too_large
-            if is_too_large and watcher.stream.needs_whole:
+            if is_too_large and watcher.stream.joins_fragments is JoinsFragments.UNKNOWN:
                 cancel_too_large(hub, watcher, bytes_max)
                 return 1
             # Start over if the response has to be fragmented, or if other responses have used up the credit. Only a few
@@ -266,7 +268,8 @@ class LargeRevisions:
 
 def _response_bytes_max(hub: Hub, watcher: Watcher) -> int:
     options = hub.options
-    return options.whole_bytes_max if watcher.stream.needs_whole else options.response_bytes_max
+    is_joined = watcher.stream.joins_fragments is JoinsFragments.YES
+    return options.response_bytes_max if is_joined else options.whole_bytes_max
 
 
 def _send(hub: Hub, transfer: Transfer, *, is_last: bool) -> None:

@@ -47,7 +47,7 @@ def handle_forward(hub: Hub, gateway: GatewayState, message: WatchForward, now: 
         if not isinstance(request, WatchCreateRequest):
             return
         stream = _open(hub, gateway, message.session_id, request.stream_id)
-        stream.needs_whole = message.needs_whole
+        stream.joins_fragments = message.joins_fragments
     stream.revision = max(stream.revision, message.revision)
     if isinstance(request, WatchCloseRequest):
         close_stream(hub, stream)
@@ -71,7 +71,7 @@ def handle_register(hub: Hub, gateway: GatewayState, message: WatchRegister, now
     assert not stream.watchers, (
         "a stream must be registered only once, before it receives any requests"
     )
-    stream.needs_whole = message.needs_whole
+    stream.joins_fragments = message.joins_fragments
     stream.next_sequence = message.next_sequence
     stream.credit_messages = message.credit_messages
     stream.credit_bytes = message.credit_bytes

@@ -18,6 +18,7 @@ from zetcd.core.watch.response import Chunk
 from zetcd.core.watch.watcher import Watcher
 from zetcd.messages.codec import encode
 from zetcd.messages.watch import WatchResponse
+from zetcd.messages.watch_feed import JoinsFragments
 
 if TYPE_CHECKING:
     from zetcd.core.watch.large_revision import Transfer
@@ -174,7 +175,7 @@ class Stream:
         "credit_messages",
         "is_closed",
         "is_mid_revision",
-        "needs_whole",
+        "joins_fragments",
         "next_sequence",
         "next_watch_id",
         "responses",
@@ -191,8 +192,7 @@ class Stream:
         """Open a stream with the given initial (messages, bytes) credit."""
         self.session = session
         self.stream_id = stream_id
-        #: Whether only watchers that asked for fragments may be sent any.
-        self.needs_whole = False
+        self.joins_fragments = JoinsFragments.YES
         self.next_sequence = 1
         #: The highest revision that the hub or the gateway has reported to the client. Later responses never report a
         #: lower revision.

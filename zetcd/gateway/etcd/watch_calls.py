@@ -47,6 +47,7 @@ from zetcd.messages.client import WATCH_CREDIT_INITIAL
 from zetcd.messages.codec import decoder_of
 from zetcd.messages.kv import Event, ResponseHeader
 from zetcd.messages.watch import WatchCancelRequest, WatchCreateRequest, WatchProgressRequest
+from zetcd.messages.watch_feed import JoinsFragments
 
 #: The id of the single stream in each session.
 STREAM: Final = 1
@@ -212,10 +213,20 @@ def _split(revisions: list[_EncodedRevision], watch_id: WatchID) -> list[bytes]:
     return messages
 
 
+def _is_go(head: Head) -> bool:
+    return "grpc-go/" in (head.get("user-agent") or "")
+
+
+def _joins_fragments(head: Head) -> JoinsFragments:
+    if is_clientv3(head) or is_own_client(head):
+        return JoinsFragments.YES
+    # etcd's Go client omits its metadata if a program, such as etcd's proxy, sets its own stream interceptor.
+    return JoinsFragments.PROBABLY if _is_go(head) else JoinsFragments.UNKNOWN
+
+
 def _may_be_proxy(head: Head, request: WatchCreateRequest) -> bool:
     """Return whether a watcher looks like those of ``etcd grpc-proxy``, whose Go client omits its usual metadata."""
-    is_go = (head.get("user-agent") or "").startswith("grpc-go/")
-    return is_go and request.progress_notify and request.prev_kv and not is_clientv3(head)
+    return _is_go(head) and request.progress_notify and request.prev_kv and not is_clientv3(head)
 
 
 class WatchCall(WatchSession):
@@ -239,7 +250,7 @@ class WatchCall(WatchSession):
         self._owner = owner
         self.head = head
         self.stream = owner.watches.open_stream(self, STREAM)
-        self.stream.needs_whole = not (is_clientv3(head) or is_own_client(head))
+        self.stream.joins_fragments = _joins_fragments(head)
         self.is_held = False
         #: Credit that has been consumed but not yet replenished.
         self._used_messages = 0
@@ -265,10 +276,7 @@ class WatchCall(WatchSession):
             return None
         kind = request.WhichOneof("request_union")
         if kind == "create_request":
-            create = watch_create_request(request.create_request, STREAM)
-            if not self.stream.is_known and _may_be_proxy(self.head, create):
-                self.stream.needs_whole = False
-            return create
+            return watch_create_request(request.create_request, STREAM)
         if kind == "cancel_request":
             return WatchCancelRequest(STREAM, request.cancel_request.watch_id)
         return WatchProgressRequest(STREAM) if kind == "progress_request" else None

@@ -19,6 +19,7 @@ from zetcd.messages.client import WATCH_CREDIT_INITIAL
 from zetcd.messages.kv import ResponseHeader
 from zetcd.messages.node import WatchForward, WatchRegister, WatchResume
 from zetcd.messages.watch import WatchCancelRequest, WatchCreateRequest, WatchResponse
+from zetcd.messages.watch_feed import JoinsFragments
 
 #: The watch id used in responses that apply to the entire stream.
 WHOLE_STREAM: Final = -1
@@ -68,7 +69,7 @@ class StreamPosition:
         "canceling_count",
         "credit_bytes",
         "credit_messages",
-        "needs_whole",
+        "joins_fragments",
         "notified_revision",
         "outstanding",
         "progress_count",
@@ -81,8 +82,7 @@ class StreamPosition:
 
     def __init__(self, stream_id: int) -> None:
         self.stream_id = stream_id
-        #: See `WatchForward`.
-        self.needs_whole = False
+        self.joins_fragments = JoinsFragments.YES
         #: The sequence number of the most recent response.
         self.sequence = 0
         #: The highest revision seen in a response header so far.
@@ -227,7 +227,7 @@ class StreamPosition:
                 WatchResume(watcher.request, watch_id, self._next_revision(watcher))
                 for watch_id, watcher in watchers.items()
             ),
-            needs_whole=self.needs_whole,
+            joins_fragments=self.joins_fragments,
         )
         requests: list[WatchCreateRequest | WatchCancelRequest] = [
             WatchCancelRequest(self.stream_id, watch_id)

@@ -422,7 +422,7 @@ class Watches:
     def _forward(self, stream: Stream, request: Request) -> None:
         revision = max(self._index.revision, stream.revision)
         self._to_watch.append(
-            WatchForward(stream.session.session_id, request, revision, stream.needs_whole)
+            WatchForward(stream.session.session_id, request, revision, stream.joins_fragments)
         )
 
     # --- watch → client ---------------------------------------------------------------------------

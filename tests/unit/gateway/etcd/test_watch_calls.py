@@ -112,10 +112,14 @@ def test_a_client_that_joins_fragments_gets_a_revision_of_any_size(metadata, ask
     assert shape == [(1, True)] * 9 + [(1, False)]
 
 
-@pytest.mark.parametrize("is_proxy", [False, True])
-def test_a_go_program_without_clientv3s_metadata_gets_fragments_only_as_the_proxy(is_proxy):
-    client = after_a_large_deletion(GO_AGENT, size=500, progress_notify=is_proxy)
-    assert client.responses()[1].fragment is is_proxy
+@pytest.mark.parametrize("is_restarted", [False, True])
+@pytest.mark.parametrize("agent", [GO_AGENT, (b"user-agent", b"shop/1 grpc-go/1.80.0")])
+@pytest.mark.parametrize(("size", "counts"), [(500, [10]), (1_000, [1] * 10)])
+def test_a_go_program_without_clientv3s_metadata_gets_fragments_instead_of_an_error(
+    size, counts, agent, is_restarted
+):
+    client = after_a_large_deletion(agent, size=size, is_restarted=is_restarted)
+    assert [len(each.events) for each in client.responses()[1:]] == counts
 
 
 def test_the_native_protocol_is_not_split():
