@@ -81,6 +81,7 @@ _IGNORED_NAME: Final = (
     "and not used as expected\n"
 )
 _TOO_LARGE: Final = GrpcStatus(Code.RESOURCE_EXHAUSTED, "http: request body too large")
+_CANCELED: Final = GrpcStatus(Code.CANCELED, "context canceled")
 _NO_CAPACITY: Final = GrpcStatus(Code.RESOURCE_EXHAUSTED, "etcdserver: too many requests")
 
 
@@ -121,13 +122,17 @@ def continue_reading(connection: HttpConnection) -> None:
 def _close_unless_answering(connection: HttpConnection) -> None:
     """Close a connection whose input has ended, unless a complete request still awaits its response.
 
-    A client that has left looks the same, so a running call is canceled. It must not write or take a lock later.
+    A client that has left looks the same, so a running call is canceled. It must not write or take a lock later. As in
+    etcd, a client that still reads is told.
     """
     exchange = connection.exchange
     if exchange is not None:
         if exchange.has_ended and (exchange.binding is None or exchange.is_finished):
             return
-        on_disconnect(connection)
+        if exchange.is_open and exchange.binding is not None and not exchange.has_sent_headers:
+            _cut_short(connection, exchange, CloseReason.LOST, _CANCELED)
+        else:
+            on_disconnect(connection)
     connection.close()
 
 
@@ -213,7 +218,13 @@ def fail(connection: HttpConnection, error: Exception) -> None:
 def expire(connection: HttpConnection, exchange: Exchange) -> None:
     """Terminate a call whose deadline has expired."""
     status = GrpcStatus(Code.DEADLINE_EXCEEDED, "context deadline exceeded")
-    connection.shared.events.append(Closed(exchange.token, CloseReason.DEADLINE))
+    _cut_short(connection, exchange, CloseReason.DEADLINE, status)
+
+
+def _cut_short(
+    connection: HttpConnection, exchange: Exchange, ending: CloseReason, status: GrpcStatus
+) -> None:
+    connection.shared.events.append(Closed(exchange.token, ending))
     finish_call(connection, exchange, status)
     continue_reading(connection)
 

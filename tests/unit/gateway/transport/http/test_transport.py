@@ -98,6 +98,7 @@ def test_a_call_is_canceled_when_its_client_stops_sending(is_stream) -> None:
     browser.transport.end_input(browser.number, 0.0)
     (closed,) = endings(browser.listen())
     assert (closed.token, closed.ending, browser.is_closed) == (call.token, CloseReason.LOST, True)
+    assert browser.status() == 499
 
 
 def test_when_too_much_waits_the_largest_goes() -> None:
