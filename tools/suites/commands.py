@@ -36,6 +36,7 @@ LOWEST_TESTS = (
 NEWEST_TESTS = (
     *LOWEST_TESTS,
     "tests/unit/client",
+    "tests/unit/common/test_presence.py",
     "tests/unit/backup/stores/test_{directory,opening}.py",
     "tests/unit/operator/test_lightkube.py",
     "tests/unit/test_supervisor.py",

@@ -21,6 +21,7 @@ from pathlib import Path
 from typing import Final
 
 from zetcd.common.keys.unreadable import advice_for
+from zetcd.common.presence import is_dir
 from zetcd.common.saved_text import decode_text, with_newlines
 from zetcd.config.certificate_checks import check_default_urls, with_native_port_closed
 from zetcd.config.cross_checks import needed_limits, validate, validate_initial_member
@@ -147,7 +148,7 @@ def _has_member(data_dir: str) -> bool:
     """Return whether a data directory has a member's files, those of etcd, or those that a recovery has moved aside."""
     path = Path(data_dir)
     return (
-        (path / "member").is_dir()
+        is_dir(path / "member")
         or contains_log(str(path / "wal"))
         or any(path.glob("before-recovery-*"))
     )

@@ -9,6 +9,7 @@ from typing import Final
 import msgspec
 from msgspec.structs import replace
 
+from zetcd.common.presence import is_dir
 from zetcd.common.scalars import NodeID
 from zetcd.config import Config
 from zetcd.core.raft.lone_member import conf_after
@@ -134,10 +135,7 @@ def _survey_member(member: Candidate, survey: Survey) -> Candidate:
 
 
 def _stopped_candidates(paths: MemberPaths, progress: Progress) -> Candidates:
-    # Since Python 3.14, `is_dir` takes a directory that it cannot reach for a missing one.
-    with suppress(FileNotFoundError, NotADirectoryError):
-        paths.wal_dir.stat()
-    if not paths.wal_dir.is_dir():
+    if not is_dir(paths.wal_dir):
         raise no_log(paths)
     with lock_directories(paths), closing(Survey(paths, progress)) as survey:
         if survey.identity is None:

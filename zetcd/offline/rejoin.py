@@ -13,6 +13,7 @@ from enum import Enum, auto
 from pathlib import Path
 from typing import Final, NamedTuple
 
+from zetcd.common.presence import exists, is_file
 from zetcd.common.scalars import Index, NodeID
 from zetcd.config import Config
 from zetcd.config.loading import contains_log
@@ -66,7 +67,7 @@ def task_of(
         ForceRefused: the choice does not apply to this member's cluster.
     """
     data_dir = Path(config.data_dir)
-    if (data_dir / _PARTIAL).exists():
+    if exists(data_dir / _PARTIAL):
         return RecoveryTask.REJOIN, Recoverable()
     if any(data_dir.glob(f"{BEFORE_RECOVERY_NAME}-*")) and not contains_log(config.wal_dir):
         return RecoveryTask.NOTHING, Recoverable()
@@ -130,13 +131,13 @@ def move_data_aside(paths: MemberPaths) -> list[Path]:
             if wal_dir == data_dir / "wal" and not (wal_dir.is_mount() or wal_dir.is_symlink()):
                 _move(data_dir, ["wal"])
                 return [_finish(data_dir)]
-            names = [e.name for e in wal_dir.iterdir() if e.is_file() and e.name != LOCK_NAME]
+            names = [e.name for e in wal_dir.iterdir() if is_file(e) and e.name != LOCK_NAME]
             _move(wal_dir, [DAMAGED_NAME, *sorted(names, key=lambda name: name.endswith(".wal"))])
             return [_finish(each) for each in dict.fromkeys((wal_dir, data_dir))]
 
 
 def _move(directory: Path, names: list[str]) -> None:
-    present = [each for each in names if (directory / each).exists()]
+    present = [each for each in names if exists(directory / each)]
     _FILES.make_directory(str(directory / _PARTIAL))
     set_aside(_FILES, str(directory), present, str(directory / _PARTIAL))
 

@@ -19,6 +19,7 @@ from msgspec.structs import replace
 
 from zetcd.common.go_text import size_text
 from zetcd.common.keys.encryption import keys_of_environment
+from zetcd.common.presence import exists, is_dir
 from zetcd.common.revisions import MOVE, Recovery
 from zetcd.config import Config
 from zetcd.config.sections import MIB
@@ -142,7 +143,7 @@ def make_member(
             are removed.
     """
     data_dir, wal_dir = Path(config.data_dir), Path(config.wal_dir)
-    made = [each for each in (data_dir, wal_dir) if not each.exists()]
+    made = [each for each in (data_dir, wal_dir) if not exists(each)]
     for key, path in (("data-dir", data_dir), ("wal-dir", wal_dir)):
         _check_empty(path, key)
     prepare_directory(data_dir, "data-dir")
@@ -178,7 +179,7 @@ def make_member(
 
 
 def _check_empty(path: Path, key: str) -> None:
-    if path.is_dir() and any(each.name not in _FILESYSTEM_ENTRIES for each in path.iterdir()):
+    if is_dir(path) and any(each.name not in _FILESYSTEM_ENTRIES for each in path.iterdir()):
         raise DataDirMismatch(f"{key} {str(path)!r} is not empty; specify a new directory")
 
 
@@ -186,9 +187,9 @@ def _clear(directory: Path, *, is_made: bool) -> None:
     """Remove the files created by a restore. If the restore also created the directory, remove that too."""
     with suppress(OSError):
         for each in sorted(directory.iterdir(), key=lambda path: path.name == UNFINISHED_NAME):
-            if each.is_dir() and each.name not in _FILESYSTEM_ENTRIES:
+            if is_dir(each) and each.name not in _FILESYSTEM_ENTRIES:
                 shutil.rmtree(each)
-            elif not each.is_dir():
+            elif not is_dir(each):
                 each.unlink()
         if is_made:
             directory.rmdir()

@@ -21,6 +21,7 @@ from cryptography.exceptions import InvalidSignature
 from zetcd.common.keys import authority
 from zetcd.common.keys.authority import CertificatePair, Subject, certificate_pem, common_name_of
 from zetcd.common.keys.encryption import KEY_FILE_VARIABLE
+from zetcd.common.presence import exists
 from zetcd.common.saved_text import plain_text
 from zetcd.config import Config
 from zetcd.config.installation import URL_VARIABLE
@@ -61,7 +62,7 @@ def renew_certificates(host: Host, secret: ClusterSecret, config: Config, now: f
     # The server certificate must not be valid for client authentication, because its private key is readable by the
     # user that runs the member.
     server = Subject("zetcd member", sorted(served), is_client=False)
-    has_replicator = (host.directory / REPLICATOR_VARIABLES).exists()
+    has_replicator = exists(host.directory / REPLICATOR_VARIABLES)
     for name, issuer, subject, readers in (
         ("peer", members, peer, FileMode.MEMBER),
         ("server", clients, server, FileMode.MEMBER),
@@ -93,7 +94,7 @@ def write_profile(host: Host, secret: ClusterSecret, config: Config) -> None:
 def key_to_certify(path: Path, issuer: CertificatePair) -> authority.PrivateKey:
     """Return the key of the certificate at ``path`` if ``issuer`` has already certified it, or else a new key."""
     key_file = path.with_suffix(".key")
-    if key_file.exists():
+    if exists(key_file):
         key = _read_key(key_file)
         # An interrupted `Host.write_pair` leaves the certificate in the key file.
         for each in _certificates(path) + _certificates(key_file):
@@ -118,7 +119,7 @@ def private_key(host: Host, path: Path, readers: FileMode) -> authority.PrivateK
 
     This function remains for programs that import it. Use `key_to_certify` to issue a certificate.
     """
-    if path.exists():
+    if exists(path):
         return _read_key(path)
     key = authority.new_key()
     host.write(path, authority.key_pem(key).decode(), readers)
@@ -184,5 +185,5 @@ def _disk_keys(path: Path, secret: ClusterSecret) -> str:
 
     Keys are never removed, because existing data may still be encrypted with them.
     """
-    present = plain_text(path.read_bytes(), path) if path.exists() else ""
+    present = plain_text(path.read_bytes(), path) if exists(path) else ""
     return "".join(f"{each}\n" for each in secret.disk_keys if each not in present) + present

@@ -25,6 +25,7 @@ from zetcd.backup.repository import ArchiveKeys, StoredArchive
 from zetcd.backup.restore import restore
 from zetcd.backup.stores.age_keys import Identities
 from zetcd.backup.stores.object_store import ObjectStore
+from zetcd.common.presence import exists, is_file
 from zetcd.common.revisions import Recovery
 from zetcd.config import Config
 from zetcd.config.loading import contains_log
@@ -99,7 +100,7 @@ def init_restored(
     access = recovery.access_from_environment(order.url or url, recipient)
     if secret is not None and (not secret.restores or secret.archive.recipient != recipient):
         raise _already_set_up(host, secret)
-    has_data = contains_log(config.wal_dir) and not Path(config.data_dir, UNFINISHED_NAME).exists()
+    has_data = contains_log(config.wal_dir) and not exists(Path(config.data_dir, UNFINISHED_NAME))
     if secret is not None and (secret.cluster_id or has_data):
         _skip_repeated_restore(host, order)
     if secret is not None and secret.cluster_id:
@@ -139,7 +140,7 @@ def _skip_repeated_restore(host: Host, order: RestoreOptions) -> None:
     """Report that the data is kept, or raise `SetupError` if it was restored with other options."""
     path = host.directory / _SELECTION_NAME
     # 0.5.0 did not record the options, and scripts may repeat its command.
-    earlier = path.read_text() if path.exists() else order.selection
+    earlier = path.read_text() if exists(path) else order.selection
     advice = (
         f"To restore to a different point, stop all members, then move {host.directory} and the data "
         "directory aside on each machine."
@@ -347,7 +348,7 @@ def _print_summary(host: Host, config: Config, recovery_file: Path) -> None:
         f"\n{config.name} {'serves' if host.is_system else 'is set up'} at {config.advertise_client_urls[0]}."
     )
     install.print_memory_budget(config)
-    if recovery_file.is_file():
+    if is_file(recovery_file):
         print_line(
             f"Move {recovery_file} to a safe location outside the cluster. You cannot restore from the archive "
             "without this file."

@@ -19,6 +19,7 @@ from enum import IntEnum
 from pathlib import Path
 from typing import Final
 
+from zetcd.common.presence import exists, is_dir
 from zetcd.errors import ExitCode
 from zetcd.runtime.files.durable import OSFileSystem
 from zetcd.setup.report import SetupError, print_line
@@ -66,7 +67,7 @@ class Host:
                 )
                 raise SetupError(text, ExitCode.USAGE)
             return cls(directory.resolve(), is_system=False, is_dry_run=is_dry_run)
-        if os.geteuid() != 0 or not Path("/run/systemd/system").is_dir():
+        if os.geteuid() != 0 or not is_dir(Path("/run/systemd/system")):
             lacking = "root" if os.geteuid() else "systemd to be running"
             text = f"this command requires {lacking}, unless you specify --dir DIRECTORY"
             raise SetupError(text, ExitCode.USAGE)
@@ -106,7 +107,7 @@ class Host:
         if self.is_dry_run:
             yield
             return
-        is_new = not self.directory.exists()
+        is_new = not exists(self.directory)
         self.directory.mkdir(mode=0o700, parents=True, exist_ok=True)
         descriptor = os.open(self.directory, os.O_RDONLY)
         try:
@@ -131,7 +132,7 @@ class Host:
     def write(self, path: Path, content: str | bytes, readers: FileMode) -> bool:
         """Replace a file atomically and durably if its contents differ, and return whether it was changed."""
         data = content.encode() if isinstance(content, str) else content
-        if (path.exists() and path.read_bytes() == data) or not self.announce_change(
+        if (exists(path) and path.read_bytes() == data) or not self.announce_change(
             f"write {path}"
         ):
             return False
@@ -146,12 +147,12 @@ class Host:
         """
         key_file, is_public = path.with_suffix(".key"), readers is FileMode.EVERYBODY
         # An application's existing key keeps its permissions, as the certificate does.
-        keeps_access = key_file.exists() and not self.is_system
+        keeps_access = exists(key_file) and not self.is_system
         owners = FileMode.ADMINISTRATOR if is_public and not keeps_access else readers
-        old = key_file.read_bytes() if key_file.exists() else b""
+        old = key_file.read_bytes() if exists(key_file) else b""
         is_changed = old != key and self.announce_change(f"write {key_file}")
         if is_changed and key not in old:
-            if old and path.exists() and not is_public and not path.is_symlink():
+            if old and exists(path) and not is_public and not path.is_symlink():
                 if (present := path.read_bytes()) not in old:
                     self._replace(key_file, old + b"\n" + present, owners)
                 link = _partial_for(path)
@@ -178,7 +179,7 @@ class Host:
 
     def create(self, path: Path, content: str, readers: FileMode) -> None:
         """Create a file that the administrator may edit later. An existing file is never overwritten."""
-        if not path.exists():
+        if not exists(path):
             self.write(path, content, readers)
         elif path.read_bytes() != content.encode():
             print_line(f"  keep the existing {path} (it differs from the default)")
@@ -230,7 +231,7 @@ class Host:
             yield
             return
         parent = directory.parent.resolve()
-        is_members = parent.exists() and parent.stat().st_uid == pwd.getpwnam(USER).pw_uid
+        is_members = exists(parent) and parent.stat().st_uid == pwd.getpwnam(USER).pw_uid
         if is_members:
             os.chown(parent, 0, 0)
             parent.chmod(0o700)
@@ -315,11 +316,11 @@ def _keep_access(path: Path, replacement: int, readers: FileMode) -> None:
     A new key gets the owner of its certificate. A key that only its group shares stays readable for that group.
     A symbolic link passes on nothing, except for the one that `Host.write_pair` makes.
     """
-    is_key = path.suffix == ".key" and path.exists()
+    is_key = path.suffix == ".key" and exists(path)
     if path.is_symlink() and str(path.readlink()) == f"{path.stem}.key":
         path = path.with_suffix(".key")
     with suppress(FileNotFoundError, PermissionError):
-        found = (path if path.exists() else path.with_suffix(".crt")).lstat()
+        found = (path if exists(path) else path.with_suffix(".crt")).lstat()
         if stat.S_ISREG(found.st_mode):
             os.fchown(replacement, found.st_uid, found.st_gid)
             private = 0o640 if is_key and found.st_mode & 0o077 == stat.S_IRGRP else 0o600
@@ -339,4 +340,4 @@ def _output(*command: str) -> str:
 def program() -> tuple[str, ...]:
     """Return a command that runs this zetcd installation regardless of the working directory."""
     script = Path(sys.executable).with_name("zetcd")
-    return (str(script),) if script.exists() else (sys.executable, "-P", "-m", "zetcd")
+    return (str(script),) if exists(script) else (sys.executable, "-P", "-m", "zetcd")

@@ -17,6 +17,7 @@ from pathlib import Path
 from typing import Final, NamedTuple
 
 from zetcd.backup.stores.directory import ROOT_SQUASH_ADVICE
+from zetcd.common.presence import exists, is_dir
 from zetcd.common.saved_text import decode_text
 from zetcd.config import Config, config_from_table, load_config
 from zetcd.config.installation import KEYS_FOLDER
@@ -51,7 +52,7 @@ def saved_secret(host: Host) -> ClusterSecret | None:
 
     Raise `SetupError` if the machine was set up by some other means.
     """
-    if host.secret_file.exists():
+    if exists(host.secret_file):
         return archiving.with_edits(host, read_secret(host.secret_file))
     present = [path for pattern in _OWN_FILES for path in host.directory.glob(pattern)]
     if present:
@@ -70,7 +71,7 @@ def plan(
 
     ``shared`` contains the settings of an existing member, as `changed_settings` returns them.
     """
-    if host.config_file.exists():
+    if exists(host.config_file):
         config = load_config(host.config_file)
         present = member_config.member_address_of(config)
         for field, wanted, value in zip(MemberAddress._fields, given, present, strict=True):
@@ -93,7 +94,9 @@ def plan(
 
 def data_files(config: Config) -> list[Path]:
     """List the contents of the data directory, excluding ``lost+found``."""
-    return [each for each in Path(config.data_dir).glob("*") if each.name != "lost+found"]
+    directory = Path(config.data_dir)
+    files = directory.iterdir() if is_dir(directory) else ()
+    return [each for each in files if each.name != "lost+found"]
 
 
 def require_no_data(config: Config) -> None:
@@ -109,9 +112,9 @@ def discard_unfinished(config: Config) -> None:
     The data cannot be in use, because a member refuses to start while the marker file exists.
     """
     marker = Path(config.data_dir, UNFINISHED_NAME)
-    if marker.exists():
+    if exists(marker):
         for each in sorted(data_files(config), key=lambda path: path == marker):
-            if each.is_dir():
+            if is_dir(each):
                 shutil.rmtree(each)
             else:
                 each.unlink()
@@ -163,7 +166,7 @@ def _prepare_archive_directory(host: Host, directory: Path) -> None:
             f"user {USER} cannot write to {directory}; make that user the directory's owner, and ensure that the "
             "user has the same uid on all machines"
         )
-    if not host.is_dry_run and not (directory / KEYS_FOLDER).exists():
+    if not host.is_dry_run and not exists(directory / KEYS_FOLDER):
         _require_root_access(host, directory)
 
 

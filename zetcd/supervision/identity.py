@@ -31,6 +31,7 @@ from typing import Final, NoReturn
 import structlog
 
 from zetcd.common.name_lookup import NameLookups
+from zetcd.common.presence import is_dir
 from zetcd.common.scalars import NodeID
 from zetcd.config import Config
 from zetcd.config.loading import contains_log
@@ -217,7 +218,7 @@ def log_identity(directory: Path) -> MemberIdentity | None:
     Raises:
         WalCorruption: the identity could not be read from any segment.
     """
-    if not directory.is_dir():
+    if not is_dir(directory):
         return None
     names = sorted(
         each.name for each in directory.iterdir() if parse_segment_name(each.name) is not None

@@ -9,7 +9,6 @@ from __future__ import annotations
 import errno
 import os
 import secrets
-import stat
 import time
 from collections.abc import Iterable, Iterator
 from contextlib import contextmanager, suppress
@@ -17,6 +16,7 @@ from pathlib import Path
 from typing import Final
 
 from zetcd.backup.stores.object_store import StoredObject
+from zetcd.common.presence import exists, is_dir
 from zetcd.runtime.files.durable import FILE_MODE, OSFileSystem
 
 _PARTIAL_SUFFIX: Final = ".partial"
@@ -50,14 +50,8 @@ def _explaining_denial() -> Iterator[None]:
 
 @_explaining_denial()
 def is_directory(path: Path) -> bool:
-    """Return whether ``path`` is a directory, or raise `OSError` if that cannot be told.
-
-    Since Python 3.14, `Path.is_dir` hides every error, so an unreadable archive would pass for a missing one.
-    """
-    try:
-        return stat.S_ISDIR(path.stat().st_mode)
-    except (FileNotFoundError, NotADirectoryError):
-        return False
+    """Return whether ``path`` is a directory, or raise `OSError` if that cannot be told."""
+    return is_dir(path)
 
 
 class DirectoryStore:
@@ -104,9 +98,9 @@ class DirectoryStore:
             raise OSError(error.errno, f"{error.strerror} in {self._root}: {step}") from error
 
     def _put(self, path: Path, parts: Iterable[bytes]) -> bool:
-        if path.exists():
+        if exists(path):
             return False
-        if not path.parent.is_dir():
+        if not is_dir(path.parent):
             self._files.make_directory(str(path.parent))
             self._inherit_owner(path.parent)
         partial = path.with_name(f"{path.name}.{secrets.token_hex(8)}{_PARTIAL_SUFFIX}")
@@ -206,7 +200,7 @@ def _publish(partial: Path, path: Path) -> bool:
     except OSError:
         # The file system does not support hard links. The race here is harmless, because concurrent writers write
         # identical bytes.
-        if path.exists():
+        if exists(path):
             return False
         partial.rename(path)
     return True

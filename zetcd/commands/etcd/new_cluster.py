@@ -12,6 +12,7 @@ from typing import Final
 
 import structlog
 
+from zetcd.common.presence import exists
 from zetcd.config import Config
 from zetcd.config.loading import contains_log
 from zetcd.errors import InvalidArgument
@@ -40,7 +41,7 @@ def force_new_cluster(config: Config) -> None:
             f"{config.wal_dir}); check --data-dir and --wal-dir, or remove the flag to bootstrap an empty cluster"
         )
     done = Path(config.data_dir) / _DONE
-    if done.exists():
+    if exists(done):
         log.warning(
             "ignoring --force-new-cluster because it was already applied: members added since then are kept",
             mend="remove the flag; if quorum is lost again, start the member once without the flag and then "

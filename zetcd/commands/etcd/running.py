@@ -39,6 +39,7 @@ from zetcd.commands.etcd.translation import translate
 from zetcd.commands.lean_start import collector_paused
 from zetcd.common.go_text import os_error_text
 from zetcd.common.keys.encryption import KEY_FILE_VARIABLE
+from zetcd.common.presence import exists
 from zetcd.common.saved_text import NotUtf8
 from zetcd.common.version import API_VERSION
 from zetcd.config import Config, ConfigError, config_from_table
@@ -170,7 +171,7 @@ def _default_data_dir(name: str) -> str:
     """
     own = f"{name}.zetcd"
     return (
-        own if contains_log(f"{own}/wal") and not Path(f"{name}.etcd").exists() else f"{name}.etcd"
+        own if contains_log(f"{own}/wal") and not exists(Path(f"{name}.etcd")) else f"{name}.etcd"
     )
 
 

@@ -16,6 +16,7 @@ from typing import Final
 import structlog
 
 from zetcd.commands.etcd.settings import LauncherError, Settings
+from zetcd.common.presence import exists, is_dir
 from zetcd.config import Config
 from zetcd.config.loading import contains_log
 from zetcd.runtime.files.damaged_files import BEFORE_RECOVERY_NAME
@@ -73,7 +74,7 @@ def choose_data_dir(
         )
     settings.given["data-dir"] = str(chosen)
     imported = chosen / IMPORTED
-    is_own = contains_log(str(chosen / "wal")) or (chosen / "member/stamp").exists()
+    is_own = contains_log(str(chosen / "wal")) or exists(chosen / "member/stamp")
     if not is_own and _resume_import(imported, is_joining=is_joining):
         _check_import(chosen)
         settings.given["data-dir"] = str(imported)
@@ -100,7 +101,7 @@ def _has_data(directory: Path) -> bool:
     stamps = (directory / "member/stamp", directory / IMPORTED / "member/stamp")
     return (
         contains_log(str(directory / "wal"))
-        or any(each.exists() for each in stamps)
+        or any(exists(each) for each in stamps)
         or has_etcd_data(directory)
     )
 
@@ -119,7 +120,7 @@ def _with_data(choices: Iterable[Path]) -> Path | None:
 def _new_directory(choices: list[Path], mounts: Mounts, root: Path, *, is_joining: bool) -> Path:
     mounted = [each for each in choices if any(map(each.resolve().is_relative_to, mounts))]
     chosen = (mounted or choices)[0]
-    volumes = [path for path, is_lasting in mounts.items() if is_lasting and path.is_dir()]
+    volumes = [path for path, is_lasting in mounts.items() if is_lasting and is_dir(path)]
     # Members may share a volume, so a directory on a volume is not compared with its siblings.
     others = _members_in([chosen], _NESTED) + _members_in(chosen.parents, ("",))
     others += _members_in([root], (_OF_BITNAMI, "bitnami/etcd", _OF_ETCD))
@@ -166,9 +167,9 @@ def _is_unused(volume: Path) -> bool:
 def _resume_import(imported: Path, *, is_joining: bool) -> bool:
     """Return whether the member belongs in the import's directory, and prepare that if the cluster is to refill it."""
     aside = f"{BEFORE_RECOVERY_NAME}-*"
-    if (imported / "member").is_dir() or any(imported.glob(aside)):
+    if is_dir(imported / "member") or any(imported.glob(aside)):
         return True
-    if is_joining and (imported.is_dir() or any(imported.parent.glob(f"{IMPORTED}.{aside}"))):
+    if is_joining and (is_dir(imported) or any(imported.parent.glob(f"{IMPORTED}.{aside}"))):
         imported.mkdir(mode=0o700, exist_ok=True)
         record_import(imported)
         return True

@@ -13,6 +13,7 @@ from functools import partial
 from pathlib import Path
 from typing import Final, TypeVar
 
+from zetcd.common.presence import exists, is_dir
 from zetcd.config import Config
 from zetcd.config.loading import contains_log
 from zetcd.config.membership_id import member_id_of
@@ -46,7 +47,7 @@ def block_etcd(data_dir: Path, wal_dir: Path) -> None:
     The marker file is not synced. If a power loss removes it, the next start creates it again.
     """
     directory = data_dir / _LOG
-    if (directory / _MARKER).exists() or has_etcd_log(directory):
+    if exists(directory / _MARKER) or has_etcd_log(directory):
         return
     # If this directory is missing, etcd startup scripts assume that the member has no data, and they remove the member
     # from the cluster.
@@ -59,7 +60,7 @@ def block_etcd(data_dir: Path, wal_dir: Path) -> None:
 def has_etcd_store(data_dir: Path) -> bool:
     """Return whether ``data_dir`` contains etcd's store, other than the blank one that a refused etcd leaves."""
     is_blank = _from_store(data_dir, lambda reader: set(reader.names()) <= {buckets.META})
-    return (data_dir / _STORE).exists() and not is_blank
+    return exists(data_dir / _STORE) and not is_blank
 
 
 def has_etcd_data(data_dir: Path) -> bool:
@@ -81,7 +82,7 @@ def is_superseded(data_dir: Path) -> bool:
     """Return whether etcd is known not to have run in ``data_dir`` since the import into its subdirectory."""
     record = data_dir / IMPORTED / _IMPORTED_INDEX
     index = _from_store(data_dir, consistent_index)
-    return record.exists() and record.read_bytes() == f"{index}\n".encode()
+    return exists(record) and record.read_bytes() == f"{index}\n".encode()
 
 
 def refuse_etcd_data(config: Config) -> None:
@@ -109,9 +110,7 @@ def refuse_etcd_data(config: Config) -> None:
 
 def has_etcd_log(directory: Path) -> bool:
     """Return whether ``directory`` contains a segment of etcd's log."""
-    return directory.is_dir() and any(
-        FILE_NAME.fullmatch(each.name) for each in directory.iterdir()
-    )
+    return is_dir(directory) and any(FILE_NAME.fullmatch(each.name) for each in directory.iterdir())
 
 
 def import_advice(config: Config, *, includes_start: bool = True) -> str:

@@ -31,6 +31,7 @@ from typing import Final
 
 import structlog
 
+from zetcd.common.presence import exists
 from zetcd.errors import DataDirMismatch, DiskFailed
 from zetcd.runtime.files.background import in_background
 from zetcd.runtime.files.disk_errors import describe_error
@@ -215,7 +216,7 @@ class DataDirectory:
             DataDirMismatch: the directory is unusable or is in use by another supervisor.
         """
         prepare_directory(path, "data-dir")
-        if (path / UNFINISHED_NAME).exists():
+        if exists(path / UNFINISHED_NAME):
             raise DataDirMismatch(
                 f"a restore to data-dir {path} was interrupted; empty the directory and run the restore again"
             )

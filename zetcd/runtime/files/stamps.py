@@ -33,6 +33,7 @@ from typing import Final, NamedTuple
 import msgspec
 import structlog
 
+from zetcd.common.presence import exists, is_dir
 from zetcd.config.loading import contains_log
 from zetcd.core.wal.segment import SEGMENT_HEADER_BYTES, decode_segment_header
 from zetcd.errors import DataDirMismatch, WalCorruption
@@ -133,12 +134,12 @@ def refuse_mixed_directories(parts: MemberDirectories) -> None:
 def _is_stamp_missing(parts: MemberDirectories, log: Stamp | None, member: Stamp | None) -> bool:
     """Return whether a stamp file is missing even though its marker file matches the other directory's stamp."""
     if log is None and member is not None:
-        return _marker_path(parts.wal_dir, member).exists()
+        return exists(_marker_path(parts.wal_dir, member))
     return (
         log is not None
         and member is None
         and not has_etcd_store(parts.data_dir)
-        and _marker_path(parts.member_dir, log).exists()
+        and exists(_marker_path(parts.member_dir, log))
     )
 
 
@@ -177,13 +178,13 @@ def _problem_without_log(parts: MemberDirectories, log: Stamp | None, member: St
 
     A stamp with no accompanying data is accepted, because it can be left behind if the first startup is interrupted.
     """
-    if log is not None and log == member and (parts.wal_dir / HISTORY_NAME).exists():
+    if log is not None and log == member and exists(parts.wal_dir / HISTORY_NAME):
         # This is the correct directory, but its segments are missing. Log recovery will report this as damage.
         return ""
     is_foreign = member is not None and (log is None or log.id != member.id)
     if is_foreign or any(parts.member_dir.glob("snap/*.checkpoint")):
         left = f"{parts.member_dir} belongs to {member or 'a member that has run'}"
-    elif member is None and (parts.store_dir / TABLES_NAME).exists():
+    elif member is None and exists(parts.store_dir / TABLES_NAME):
         left = f"{parts.store_dir} contains a store from a previous run"
     else:
         return ""
@@ -197,7 +198,7 @@ def _problem_without_log(parts: MemberDirectories, log: Stamp | None, member: St
 
 def _problem_with_log(parts: MemberDirectories, log: Stamp | None, member: Stamp | None) -> str:
     if member is None:
-        is_expected = not parts.member_dir.is_dir() or (log is not None and log.number > 0)
+        is_expected = not is_dir(parts.member_dir) or (log is not None and log.number > 0)
         return _missing_member(parts, log) if is_expected else ""
     if log is None or log.id != member.id:
         return (
@@ -276,7 +277,7 @@ def stamp_new(parts: MemberDirectories, how: str) -> None:
     files = OSFileSystem()
     files.make_directory(str(parts.member_dir))
     for stale in (parts.member_stamp, parts.store_stamp):
-        if stale.exists():
+        if exists(stale):
             stale.unlink()
             files.sync_directory(str(stale.parent))
     first = Stamp(secrets.token_hex(16), 0, f"{how} {datetime.now(UTC):%Y-%m-%dT%H:%M:%SZ}")
@@ -305,7 +306,7 @@ def stamp_stop(parts: MemberDirectories) -> None:
         return
     try:
         # The store comes first, so that its stamp shares a journal commit with the saved store.
-        if parts.store_dir.is_dir() and _read(parts.store_stamp) in (None, _DAMAGED):
+        if is_dir(parts.store_dir) and _read(parts.store_stamp) in (None, _DAMAGED):
             with suppress(OSError):
                 parts.store_stamp.touch(0o600)
                 parts.store_stamp.write_bytes(_encode(log))

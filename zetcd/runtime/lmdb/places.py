@@ -28,6 +28,7 @@ from typing import Final, NamedTuple
 
 import msgspec
 
+from zetcd.common.presence import exists, is_dir
 from zetcd.config import Config
 from zetcd.errors import WalCorruption
 from zetcd.runtime.files.durable import OSFileSystem, ReadFailed
@@ -89,7 +90,7 @@ class StoreDirectories(NamedTuple):
     def is_in_memory(self) -> bool:
         """Return whether the store's file and marker are in memory, without accessing the disk."""
         is_link = self.memory.is_symlink() or (self.memory / TABLES_NAME).is_symlink()
-        return not is_link and self.memory.is_dir()
+        return not is_link and is_dir(self.memory)
 
     def active_dir(self) -> Path:
         """Return the directory that contains the store's data file and marker."""
@@ -157,7 +158,7 @@ class StoreDirectories(NamedTuple):
             OSError: a disk error occurred. The store remains in memory.
         """
         with lmdb_trust.marking_copy(self.memory, self.disk):
-            if (self.memory / TABLES_NAME).exists():
+            if exists(self.memory / TABLES_NAME):
                 save_file(self.memory / TABLES_NAME, self.disk / TABLES_NAME)
         self.clear_memory()
 
