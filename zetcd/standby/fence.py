@@ -8,7 +8,6 @@ from __future__ import annotations
 from time import monotonic
 from typing import Final
 
-from zetcd.client.grpc.connection import NOT_GRPC
 from zetcd.errors import Code, NotCapable, ZetcdError
 from zetcd.gateway.etcd.proto import rpc_pb2 as pb
 from zetcd.messages.cluster import HealthRequest, HealthResponse
@@ -34,11 +33,6 @@ _SETTLE_SECONDS: Final = 1.0
 _OTHER_CLUSTER_RETRY_SECONDS: Final = 60.0
 
 
-def _lacks_call(error: SourceError) -> bool:
-    """Return whether the source itself does not know a call. A proxy's 404 says nothing about what is behind it."""
-    return error.code is Code.UNIMPLEMENTED and not error.text.startswith(NOT_GRPC)
-
-
 class SourceFence:
     """Sets, reads and lifts a standby's fences on its source cluster. Any method may raise `SourceError`."""
 
@@ -57,7 +51,7 @@ class SourceFence:
                 self._switch(SwitchRequest(), seconds)
                 self._is_zetcd = True
             except SourceError as error:
-                if not _lacks_call(error):
+                if not error.is_unknown_call:
                     raise
                 self._is_zetcd = False
         return self._is_zetcd
@@ -72,7 +66,7 @@ class SourceFence:
                 return False
             self._source.call_zetcd(HealthRequest(), HealthResponse)
         except SourceError as error:
-            if _lacks_call(error):
+            if error.is_unknown_call:
                 return False
             if not error.text.startswith(NotCapable.text):
                 raise

@@ -27,7 +27,13 @@ from zetcd.api.calls import CALLS
 from zetcd.api.http2.codes import ConnectionFault
 from zetcd.api.protobuf import decode, encode
 from zetcd.client.grpc.carrier import Relay
-from zetcd.client.grpc.connection import CallEnded, Connection, GoAwayReceived, MessageReceived
+from zetcd.client.grpc.connection import (
+    NOT_GRPC,
+    CallEnded,
+    Connection,
+    GoAwayReceived,
+    MessageReceived,
+)
 from zetcd.client.grpc.translation import SNAPSHOT, part_timeout
 from zetcd.client.grpc.transport import tls_context
 from zetcd.client.web import TlsOptions, WebAddress, parse_web_address
@@ -89,6 +95,11 @@ class SourceError(Exception):
         self.endpoint = endpoint
         self.code = code
         self.text = text
+
+    @property
+    def is_unknown_call(self) -> bool:
+        """Whether the source itself does not know the call. A proxy's 404 says nothing about what is behind it."""
+        return self.code is Code.UNIMPLEMENTED and not self.text.startswith(NOT_GRPC)
 
     @property
     def is_denial(self) -> bool:
@@ -246,7 +257,8 @@ class SourceClient:
             except SourceError as error:
                 if error.code is not Code.UNIMPLEMENTED:
                     raise
-            self._unimplemented.add(type(request))
+                if error.is_unknown_call:
+                    self._unimplemented.add(type(request))
         return None
 
     def calls(

@@ -4,14 +4,22 @@ from __future__ import annotations
 
 import socket
 from concurrent.futures import ThreadPoolExecutor
+from contextlib import contextmanager
 
 import pytest
 
 from tests.unit.standby.statuses import status
-from zetcd.api.http2.frames import END_HEADERS, END_STREAM, HEADERS, pack_frame, pack_settings
+from zetcd.api.http2.frames import (
+    END_HEADERS,
+    END_STREAM,
+    HEADERS,
+    PREFACE,
+    pack_frame,
+    pack_settings,
+)
 from zetcd.api.http2.hpack import pack_status
 from zetcd.config import Config
-from zetcd.messages.standby import Phase
+from zetcd.messages.standby import ClusterRoleRequest, ClusterRoleResponse, Phase
 from zetcd.runtime.standby_socket import MemberSocket
 from zetcd.standby.fence import SourceFence, settle_once
 from zetcd.standby.source import SourceClient, SourceError, SourceOptions
@@ -30,16 +38,21 @@ def test_a_source_that_does_not_answer_in_time_gets_more_of_it():
                 settle_once(fence, MemberSocket(Config()), abandoned)
 
 
-@pytest.mark.parametrize("http", [404, 500, 503])
-def test_a_proxys_error_does_not_make_the_source_an_etcd(http):
+@contextmanager
+def behind_proxy(*statuses):
+    """Yield a source whose proxy answers the calls of one connection with these HTTP statuses."""
+
     def refuse():
         connection, _ = proxy.accept()
-        with connection:
-            connection.recv(1)
-            answer = pack_frame(HEADERS, END_HEADERS | END_STREAM, 1, pack_status(http))
-            connection.sendall(pack_settings({}) + answer)
-            while connection.recv(4096):
-                pass
+        with connection, connection.makefile("rb") as file:
+            file.read(len(PREFACE))
+            connection.sendall(pack_settings({}))
+            left = list(statuses)
+            while head := file.read(9):
+                file.read(int.from_bytes(head[:3]))
+                if head[3] == HEADERS:
+                    stream, block = int.from_bytes(head[5:]), pack_status(left.pop(0))
+                    connection.sendall(pack_frame(HEADERS, END_HEADERS | END_STREAM, stream, block))
 
     with (
         socket.create_server(("127.0.0.1", 0)) as proxy,
@@ -47,5 +60,17 @@ def test_a_proxys_error_does_not_make_the_source_an_etcd(http):
         SourceClient(SourceOptions((f"http://127.0.0.1:{proxy.getsockname()[1]}",))) as source,
     ):
         pool.submit(refuse)
-        with pytest.raises(SourceError, match=f"HTTP status {http}"):
-            SourceFence(source, status()).is_zetcd()
+        yield source
+
+
+@pytest.mark.parametrize("http", [404, 500, 503])
+def test_a_proxys_error_does_not_make_the_source_an_etcd(http):
+    with behind_proxy(http) as source, pytest.raises(SourceError, match=f"HTTP status {http}"):
+        SourceFence(source, status()).is_zetcd()
+
+
+def test_a_call_that_a_proxy_did_not_find_is_tried_again():
+    with behind_proxy(404, 500) as source:
+        assert source.call_if_served(ClusterRoleRequest(), ClusterRoleResponse) is None
+        with pytest.raises(SourceError, match="HTTP status 500"):
+            source.call_if_served(ClusterRoleRequest(), ClusterRoleResponse)
