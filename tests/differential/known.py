@@ -1,6 +1,7 @@
 """The accepted differences from etcd and their reasons. A run fails unless it encounters all of them.
 
-A difference is only acceptable if it is intentional or if no client can depend on it.
+A difference is only acceptable if it is intentional or if no client can depend on it. Those that these requests do not
+provoke, such as the headers of a long catch-up, are listed in docs/reference/etcd-compatibility.md.
 """
 
 from __future__ import annotations
