@@ -160,8 +160,8 @@ class WatchConfig:
     victim_retry_interval: float = setting(0.01, "pause", low=0.001, high=10, is_duration=True)
     #: Maximum size, in bytes, of the events from one revision that are sent in a single response. etcd's Go client and
     #: zetcd's clients get larger revisions in fragments, which they reassemble. Other clients that did not ask for
-    #: fragments get up to 128 MiB or a sixteenth of the memory, or this size if it is larger. Beyond that, Go programs get
-    #: fragments, and the rest an error.
+    #: fragments get up to 128 MiB or a sixteenth of the memory, or this size if it is larger. Beyond that, Go programs
+    #: get fragments, and the rest an error.
     response_bytes_max: int = setting(32 * MIB, "bytes", low=64 * KIB, high=2 * GIB, shared=True)
     #: Maximum total size, in bytes, of the events queued for each gateway.
     queue_bytes_max: int = setting(64 * MIB, "bytes", low=1 * MIB, high=4 * GIB, shared=True)
