@@ -23,14 +23,14 @@ func TestATTLIsHonouredOrRefused(t *testing.T) {
 			p.send(frameRes, h.requestID, &LeaseGrantResponse{Header: testHeader, ID: 1, TTL: grant.TTL})
 		}
 	}))
-	for _, ttl := range []time.Duration{60, 0, -time.Second, time.Millisecond - 1} {
+	for _, ttl := range []time.Duration{60, 0, -time.Second, 30 * 86400, 10 * 365 * 86400, time.Second - 1} {
 		_, err := c.Grant(t.Context(), ttl)
 		wantInvalid(t, err, ttl.String())
 		_, err = c.Lease(t.Context(), ttl)
 		wantInvalid(t, err, ttl.String())
 	}
 	for ttl, seconds := range map[time.Duration]int64{
-		time.Millisecond: 1, time.Minute: 60, time.Minute + 1: 61, math.MaxInt64: 9223372037,
+		time.Second: 1, time.Minute: 60, time.Minute + 1: 61, math.MaxInt64: 9223372037,
 	} {
 		if granted, err := c.Grant(t.Context(), ttl); err != nil || granted.TTL != seconds {
 			t.Errorf("%v: got %+v, %v", ttl, granted, err)
@@ -42,6 +42,7 @@ func TestAConfigThatCannotBeMeantIsRefused(t *testing.T) {
 	for name, config := range map[string]Config{
 		"Config.Timeout":        {Timeout: 5},
 		"Config.ConnectTimeout": {ConnectTimeout: 5000},
+		"Config.Endpoints":      {Endpoints: []string{}},
 		"Config.Password":       {Password: "secret"},
 	} {
 		_, err := New(config)

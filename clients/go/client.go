@@ -31,7 +31,7 @@ type Security = zmtp.Mechanism
 // Config configures a client. The zero value connects to [DefaultEndpoint].
 type Config struct {
 	// Endpoints lists the members' native URLs, as tcp://host:port or host:port. They are tried in round-robin order,
-	// starting with the first.
+	// starting with the first. If nil, it defaults to [DefaultEndpoint]. An empty list is refused.
 	Endpoints []string
 	// Timeout limits the total duration of a call, including retries, if its context has no deadline. If zero, it
 	// defaults to 5 seconds.
@@ -88,7 +88,8 @@ func New(config Config) (*Client, error) {
 	setDefault(&config.Timeout, defaultTimeout)
 	setDefault(&config.ConnectTimeout, defaultConnectTimeout)
 	if err := cmp.Or(
-		checkDuration("Config.Timeout", config.Timeout), checkDuration("Config.ConnectTimeout", config.ConnectTimeout),
+		checkDuration("Config.Timeout", config.Timeout, time.Millisecond),
+		checkDuration("Config.ConnectTimeout", config.ConnectTimeout, time.Millisecond),
 	); err != nil {
 		return nil, err
 	}
@@ -106,9 +107,9 @@ func New(config Config) (*Client, error) {
 }
 
 // checkDuration refuses a duration that can only be a number without its unit, which Go counts in nanoseconds.
-func checkDuration(name string, d time.Duration) error {
-	if d < time.Millisecond {
-		return invalid("%s is %v, but must be at least 1ms; write its unit, as in 60*time.Second", name, d)
+func checkDuration(name string, d, least time.Duration) error {
+	if d < least {
+		return invalid("%s is %v, but must be at least %v; write its unit, as in 60*time.Second", name, d, least)
 	}
 	return nil
 }
@@ -122,8 +123,10 @@ func setDefault[T comparable](v *T, value T) {
 
 // parseEndpoints converts the endpoints to host:port form and removes duplicates.
 func parseEndpoints(endpoints []string) ([]string, error) {
-	if len(endpoints) == 0 {
+	if endpoints == nil {
 		endpoints = []string{DefaultEndpoint}
+	} else if len(endpoints) == 0 {
+		return nil, invalid("Config.Endpoints is empty; list at least one tcp://host:port")
 	}
 	var found []string
 	for _, each := range endpoints {

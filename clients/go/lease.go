@@ -14,9 +14,9 @@ const renewPause = 500 * time.Millisecond
 // Grant creates a lease that is not renewed automatically. Use [Client.Lease] for a lease that is kept alive. The
 // TTL is rounded up to whole seconds, and the server may increase it. The response contains the effective TTL.
 //
-// The TTL is a duration, such as 60*time.Second. One below a millisecond, such as a bare 60, is refused.
+// The TTL is a duration, such as 60*time.Second. One below a second, such as a bare 60, is refused.
 func (c *Client) Grant(ctx context.Context, ttl time.Duration) (*LeaseGrantResponse, error) {
-	if err := checkDuration("the TTL", ttl); err != nil {
+	if err := checkDuration("the TTL", ttl, time.Second); err != nil {
 		return nil, err
 	}
 	return Do(ctx, c, &LeaseGrantRequest{TTL: int64((ttl-1)/time.Second) + 1})
