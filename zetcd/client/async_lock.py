@@ -283,13 +283,13 @@ class AsyncLock(_AsyncContender):
     """A named distributed lock, which can be used as a context manager."""
 
     @acquisition
-    async def acquire(self) -> None:
-        """Acquire the lock, waiting until it becomes available.
+    async def acquire(self) -> bool:
+        """Acquire the lock, waiting until it becomes available. Always return True.
 
         Raises:
             SessionExpired: the lease expired while waiting, or the key was deleted inside the caller's block.
         """
-        await self._acquire(b"", waits=True)
+        return await self._acquire(b"", waits=True)
 
     @acquisition
     async def try_acquire(self) -> bool:

@@ -327,8 +327,8 @@ class _Contender(Holding[threading.Lock]):
 class Lock(_Contender):
     """A named distributed lock, which can be used as a context manager."""
 
-    def acquire(self, timeout: float | None = None) -> None:
-        """Acquire the lock, waiting up to ``timeout`` seconds for the current owner to release it.
+    def acquire(self, timeout: float | None = None) -> bool:
+        """Acquire the lock, waiting up to ``timeout`` seconds for the current owner to release it. Always return True.
 
         Individual requests to the cluster use the client's default timeout. Inside the caller's own block, the only
         request uses ``timeout``, or one second if that is longer.
@@ -338,7 +338,7 @@ class Lock(_Contender):
             InvalidArgument: the caller already holds the lock through another object that uses the same lease.
             SessionExpired: the lease expired while waiting, or the key was deleted inside the caller's block.
         """
-        self._acquire(b"", timeout, waits=True)
+        return self._acquire(b"", timeout, waits=True)
 
     def try_acquire(self) -> bool:
         """Acquire the lock if it is free, and return whether it was acquired."""

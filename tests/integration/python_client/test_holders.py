@@ -208,7 +208,7 @@ def test_a_nested_acquisition_fails_without_writing_if_the_key_is_gone(client, l
     with LeaseSession(client, 600) as other, lock:
         client.delete(lock.key)
         assert not lock.try_acquire()
-        Lock(other, "lock").acquire()
+        assert Lock(other, "lock").acquire() is True
         revision = client.put(lock.key, "has another create revision").header.revision
         assert not lock.try_acquire()
         with pytest.raises(SessionExpired):
