@@ -315,6 +315,20 @@ def test_adding_a_voter_recommends_a_learner(capsys):
             assert ("--learner" in err) == (not flags)
 
 
+def test_a_new_member_needs_a_usable_name_and_is_found_by_its_address():
+    with testing.Cluster() as alone, alone.client() as client:
+        ctl = [f"--endpoints={alone.endpoints}", "member"]
+        add = [*ctl, "add", "--learner", f"--peer-urls=tcp://127.0.0.2:{free_ports(1)[0]}"]
+        (first,) = client.member_list().members
+        for name in ("a,b", "a=b", "", " a", "a\nb", first.name):
+            assert run([*add, name]) == 128
+        assert run([*add, "new"]) == 0
+        run([*ctl, "remove", "127"])
+        assert len(client.member_list().members) == 2
+        assert run([*ctl, "remove", "127.0.0.2"]) == 0
+        assert len(client.member_list().members) == 1
+
+
 def test_member_list(ctl: Control, cluster: Cluster) -> None:
     """The listed ids, names and addresses match the configuration."""
     rows = [line.split(", ") for line in ctl("member", "list").splitlines()]

@@ -8,6 +8,7 @@ from itertools import combinations
 from operator import attrgetter
 from typing import Final
 
+from zetcd.common.member_name import is_member_name
 from zetcd.config.auth_token import parse_auth_token
 from zetcd.config.auto_compaction import REVISION, parse_retention
 from zetcd.config.certificate_checks import check_authorities
@@ -289,7 +290,7 @@ def _check_initial_members(members: dict[str, tuple[str, ...]], token: str) -> I
 
 
 def _check_names(config: Config) -> Iterator[Problem]:
-    if not config.name or not config.name.isprintable() or set(config.name) & set(",="):
+    if not is_member_name(config.name):
         yield Problem(
             "name",
             format_value(config.name),

@@ -14,6 +14,8 @@ from zetcd.commands.zetcdctl.groups import CtlGroup
 from zetcd.commands.zetcdctl.printer import LeaderMoved, MemberAdded, MemberChange, unsupported
 from zetcd.commands.zetcdctl.replace import replace_member
 from zetcd.common.go_text import parse_uint, quote
+from zetcd.common.member_name import is_member_name
+from zetcd.common.name_lookup import is_address
 from zetcd.errors import NotSupportedForLearner, ZetcdError
 from zetcd.messages.cluster import Member
 
@@ -63,6 +65,7 @@ def add_member(cli: Cli, arguments: tuple[str, ...], *, peer_urls: str, learner:
         urls = [each for each in arguments if each.lower().startswith(("http", "tcp"))]
         meant = "".join(f", did you mean --peer-urls={each}" for each in urls)
         raise bad_arguments(f"too many arguments{meant}")
+    _check_new_name(cli, arguments[0], _urls(peer_urls))
     response = cli.client.member_add(_urls(peer_urls), is_learner=learner)
     is_for_people = sys.stdout.isatty()
     cli.show(MemberAdded(arguments[0], peer_urls, _cluster_id(cli), response, is_for_people))
@@ -72,6 +75,21 @@ def add_member(cli: Cli, arguments: tuple[str, ...], *, peer_urls: str, learner:
             "up. Until then, a cluster that had one voter takes no writes, and a larger one may stop if it loses a "
             "member. Next time, use --learner, which avoids both.\n"
         )
+
+
+def _check_new_name(cli: Cli, name: str, urls: tuple[str, ...]) -> None:
+    """Refuse a name with which the new member could not start."""
+    if not is_member_name(name) or name.startswith(" "):
+        raise bad_arguments(
+            f"invalid member name {quote(name)}: use printable characters, with no commas, equals signs or leading "
+            'spaces, such as "node4"'
+        )
+    for each in cli.client.member_list(linearizable=False).members:
+        # Scripts that repeat the command look for the cluster's own error about the peer URLs.
+        if each.name == name and set(urls).isdisjoint(each.peer_urls):
+            raise bad_arguments(
+                f"member {each.id:x} is already named {quote(name)}: choose another name, or remove that member first"
+            )
 
 
 @command("remove", short_help="Removes a member from the cluster")
@@ -181,9 +199,10 @@ def _id_of(cli: Cli, text: str, error_text: str) -> int:
 
 
 def _is_at(unstarted: Member, name: str) -> bool:
-    """Return whether ``name`` is the host name in a member's peer URL, with or without its domain."""
+    """Return whether ``name`` is the host in a member's peer URL. A host name may lack its domain."""
     hosts = [urlsplit(url).hostname or "" for url in unstarted.peer_urls]
-    return name[:1].isalpha() and any(name in (host, host.partition(".")[0]) for host in hosts)
+    short = [each.partition(".")[0] for each in hosts if not is_address(each)]
+    return name.strip("[]").lower() in filter(None, (*hosts, *short))
 
 
 for each_command in (
