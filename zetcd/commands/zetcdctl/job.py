@@ -27,7 +27,7 @@ _SENDER_SECONDS: Final = 0.2
 #: Signals that follow the first one within this time belong to the same request to stop.
 _REPEAT_SECONDS: Final = 1.0
 
-#: Brings the guard up to date, and returns whether it was sent the given signal.
+#: Brings the guard up to date, and returns whether the process group was sent the given signal.
 _Consult: TypeAlias = Callable[[int], bool]
 
 
@@ -53,7 +53,7 @@ class Job:
         self._must_kill = False
         #: Whether the program was stopped for the lock's sake.
         self.was_stopped = False
-        #: The guard, and any children inherited from a shell that ran ``exec zetcdctl``.
+        #: The guard, the witness, and any children inherited from a shell that ran ``exec zetcdctl``.
         self._unrelated: set[int] = set()
 
     def on_signal(self, number: int, _frame: object) -> None:
@@ -82,10 +82,10 @@ class Job:
 
             def consult(number: int) -> bool:
                 pid = process.pid if process.returncode is None else 0
-                has_signal = guard.order(pid, deadlines(), number)
+                guard.order(pid, deadlines())
                 self._must_kill |= guard.is_dead
                 self.was_stopped = guard.has_fired or guard.is_dead
-                return has_signal
+                return bool(number) and guard.has_group_received(number)
 
             consult(0)
             while process.returncode is None and not (self._pending or self.was_stopped):

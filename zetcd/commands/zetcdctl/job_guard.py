@@ -1,6 +1,7 @@
 """The guard, a process that stops the job of ``zetcdctl lock`` in time, even if zetcdctl is frozen or dead.
 
-It stays in zetcdctl's process group and blocks all signals, so it can also tell which ones were sent to the group.
+It has its own process group, so that it survives a signal to zetcdctl's. Another process, the witness, stays in that
+group, and tells which signals were sent to it. Both block all signals.
 docs/internals/client-libraries.md gives the reasons for this design.
 """
 
@@ -18,17 +19,19 @@ from contextlib import suppress
 from pathlib import Path
 from typing import Final, NamedTuple
 
-from zetcd.commands.zetcdctl.job_steps import Process, send_signal, with_descendants
+from zetcd.commands.zetcdctl.job_steps import (
+    Process,
+    new_mark,
+    send_signal,
+    set_mark,
+    with_descendants,
+)
 from zetcd.common.process_list import show_command_line
 
 _POLL_SECONDS: Final = 0.05
-#: The job's process id, a signal to ask about, and the two `Deadlines`.
-_ORDER: Final = struct.Struct("iidd")
-#: Whether that signal was pending, and whether the guard has begun to stop the job.
-_REPORT: Final = struct.Struct("??")
-_PROGRAM: Final = (
-    f"import sys; sys.path[:] = sys.argv[2:]; from {__name__} import serve; serve(sys.argv[1])"
-)
+#: The job's process id and the two `Deadlines`.
+_ORDER: Final = struct.Struct("idd")
+_PROGRAM: Final = "import sys; sys.path[:] = sys.argv[1:]; from {} import *; {}"
 
 
 class Deadlines(NamedTuple):
@@ -38,38 +41,56 @@ class Deadlines(NamedTuple):
     kill_at: float = math.inf
 
 
+def _start(call: str, process_group: int | None) -> subprocess.Popen[bytes]:
+    """Start a process that blocks all signals, and evaluates ``call`` in this module."""
+    paths = (str(Path(__file__).parents[3]), *filter(None, sys.path))
+    before = signal.pthread_sigmask(signal.SIG_BLOCK, signal.valid_signals())
+    try:
+        return subprocess.Popen(  # noqa: S603 - our own code
+            [sys.executable, "-I", "-S", "-c", _PROGRAM.format(__name__, call), *paths],
+            bufsize=0,
+            stdin=subprocess.PIPE,
+            stdout=subprocess.PIPE,
+            stderr=subprocess.DEVNULL,
+            process_group=process_group,
+        )
+    finally:
+        signal.pthread_sigmask(signal.SIG_SETMASK, before)
+
+
+def _ask(process: subprocess.Popen[bytes], question: bytes) -> bool | None:
+    """Return a process's answer, or None if it is dead."""
+    assert process.stdin is not None
+    assert process.stdout is not None
+    with suppress(OSError):
+        process.stdin.write(question)
+        if answer := process.stdout.read(1):
+            return bool(answer[0])
+    return None
+
+
 class Guard:
-    """Starts the guard, and gives it orders."""
+    """Starts the guard and the witness, and talks to them."""
 
     def __init__(self, lock_key: bytes) -> None:
-        """Start a guard for the job whose ``ETCD_LOCK_KEY`` is ``lock_key``."""
-        paths = (str(Path(__file__).parents[3]), *filter(None, sys.path))
-        command = [sys.executable, "-I", "-S", "-c", _PROGRAM, lock_key.hex(), *paths]
-        before = signal.pthread_sigmask(signal.SIG_BLOCK, signal.valid_signals())
-        try:
-            self._process = subprocess.Popen(  # noqa: S603 - a constant
-                command,
-                bufsize=0,
-                stdin=subprocess.PIPE,
-                stdout=subprocess.PIPE,
-                stderr=subprocess.DEVNULL,
-            )
-        finally:
-            signal.pthread_sigmask(signal.SIG_SETMASK, before)
+        """Start a guard for the job whose ``ETCD_LOCK_KEY`` is ``lock_key``, and mark all later child processes."""
+        mark = new_mark()
+        # The witness comes first, so that the guard does not take it for a step.
+        self._witness = _start("witness()", None)
+        self._process = _start(f"serve({lock_key.hex()!r}, {mark})", 0)
+        set_mark(mark)
         self.has_fired = False
         self.is_dead = False
 
-    def order(self, pid: int, deadlines: Deadlines, number: int = 0) -> bool:
-        """Replace the deadlines, and return whether the guard was sent a signal since it was last asked about it."""
-        assert self._process.stdin is not None
-        assert self._process.stdout is not None
-        try:
-            self._process.stdin.write(_ORDER.pack(pid, number, *deadlines))
-            has_signal, self.has_fired = _REPORT.unpack(self._process.stdout.read(_REPORT.size))
-        except (OSError, struct.error):
-            self.is_dead = True
-            return False
-        return bool(has_signal)
+    def order(self, pid: int, deadlines: Deadlines) -> None:
+        """Replace the deadlines, and update `has_fired` and `is_dead`."""
+        has_fired = _ask(self._process, _ORDER.pack(pid, *deadlines))
+        self.is_dead |= has_fired is None
+        self.has_fired |= bool(has_fired)
+
+    def has_group_received(self, number: int) -> bool:
+        """Return whether the process group was sent a signal since the last question about that signal."""
+        return bool(_ask(self._witness, bytes([number])))
 
     def dismiss(self) -> None:
         """End the guard without stopping what the job has left in the background."""
@@ -78,13 +99,16 @@ class Guard:
     def close(self) -> None:
         """Wait for the guard to end. Unless it was dismissed, it stops the job first."""
         self._process.communicate()
+        self._witness.kill()
+        self._witness.communicate()
 
 
 class _Steps:
     """The job's running processes, as the guard sees them."""
 
-    def __init__(self, lock_key: bytes) -> None:
+    def __init__(self, lock_key: bytes, mark: int) -> None:
         self._owner = os.getppid()
+        self._mark = mark
         self._variable = b"ETCD_LOCK_KEY=" + lock_key
         self._unrelated = with_descendants(lambda each: each.parent == self._owner).keys()
         self.known: set[int] = set()
@@ -102,26 +126,35 @@ class _Steps:
             return True
         if os.getppid() == self._owner:
             return process.is_step_of(self._owner, self.known)
-        # The orphans that zetcdctl had adopted have moved on, so only their environment identifies them.
-        return process.is_in_session and process.has_variable(self._variable)
+        # The orphans that zetcdctl had adopted have moved on, so only what they inherited identifies them.
+        # env(1) can clear the variable, and su(1) can reset the mark.
+        return process.is_in_session and (
+            process.has_mark(self._mark) or process.has_variable(self._variable)
+        )
 
 
-def serve(hex_key: str) -> None:
+def witness() -> None:
+    """For each signal number on stdin, report whether that signal is pending, and clear it."""
+    show_command_line("witness of a job's signals")  # A signal by name must reach only zetcdctl.
+    while question := os.read(0, 1):
+        os.write(1, bytes([question[0] in signal.sigpending() and signal.sigwait(question)]))
+
+
+def serve(hex_key: str, mark: int) -> None:
     """Follow the orders on stdin. When they end, stop the job, unless it has no deadlines."""
     show_command_line(
         "guard of a job under a lock"
     )  # Killing zetcdctl by name must spare the guard.
-    steps, deadlines = _Steps(bytes.fromhex(hex_key)), Deadlines()
+    steps, deadlines = _Steps(bytes.fromhex(hex_key), mark), Deadlines()
     inputs, has_fired = [0], False
     while inputs or steps.find():
         if select.select(inputs, [], [], _POLL_SECONDS)[0]:
             if order := os.read(0, _ORDER.size):
-                pid, number, terminate_at, kill_at = _ORDER.unpack(order)
+                pid, terminate_at, kill_at = _ORDER.unpack(order)
                 if not has_fired:
                     steps.known, deadlines = {pid}, Deadlines(terminate_at, kill_at)
-                has_signal = number in signal.sigpending() and signal.sigwait([number])
                 with suppress(BrokenPipeError):
-                    os.write(1, _REPORT.pack(has_signal, has_fired))
+                    os.write(1, bytes([has_fired]))
             elif deadlines == Deadlines():
                 return
             else:

@@ -3,13 +3,17 @@
 from __future__ import annotations
 
 import os
+import resource
 from collections import defaultdict
 from collections.abc import Callable, Collection, Iterator
 from contextlib import suppress
 from pathlib import Path
-from typing import NamedTuple
+from typing import Final, NamedTuple
 
 from zetcd.common.process_list import stat_fields
+
+#: The limit on file locks, which Linux does not enforce, and which `resource` has no name for.
+_RLIMIT_LOCKS: Final = 10
 
 
 class Process(NamedTuple):
@@ -29,6 +33,23 @@ class Process(NamedTuple):
         with suppress(OSError):
             return b"\0%s\0" % variable in b"\0" + Path(f"/proc/{self.pid}/environ").read_bytes()
         return False
+
+    def has_mark(self, mark: int) -> bool:
+        """Return whether the process has inherited ``mark`` from a caller of `set_mark`."""
+        with suppress(OSError):
+            return b" %d " % mark in Path(f"/proc/{self.pid}/limits").read_bytes()
+        return False
+
+
+def new_mark() -> int:
+    """Return a number that no process has as a limit."""
+    return (1 << 62) + int.from_bytes(os.urandom(7))
+
+
+def set_mark(mark: int) -> None:
+    """Mark this process and its future descendants with a limit, which survives a change of environment."""
+    with suppress(OSError, ValueError):  # The hard limit is too low.
+        resource.setrlimit(_RLIMIT_LOCKS, (mark, resource.getrlimit(_RLIMIT_LOCKS)[1]))
 
 
 def with_descendants(is_root: Callable[[Process], bool]) -> dict[int, Process]:
