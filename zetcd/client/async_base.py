@@ -21,7 +21,7 @@ from zetcd.client.call import unexpected_response
 from zetcd.client.connection import SessionState
 from zetcd.client.curve import with_absolute_paths
 from zetcd.client.forks import OwnerProcess
-from zetcd.client.options import ClientOptions, merge_options
+from zetcd.client.options import FROM_OPTIONS, ClientOptions, merge_options
 from zetcd.client.requests import Request, Response
 from zetcd.client.session import ClientSession
 from zetcd.client.transport import Link, close_when_collected, transport_for
@@ -40,7 +40,7 @@ class AsyncClientBase(ABC):
 
     def __init__(
         self,
-        endpoints: str | Iterable[str] = "",
+        endpoints: str | Iterable[str] = FROM_OPTIONS,
         *,
         timeout: float | None = None,
         options: ClientOptions | None = None,
@@ -59,7 +59,7 @@ class AsyncClientBase(ABC):
             token: a token from an earlier login, as an alternative to ``user``.
 
         Raises:
-            InvalidArgument: an endpoint is invalid.
+            InvalidArgument: an endpoint is invalid, the list is empty, or the TLS or CURVE options do not apply.
         """
         self._options = merge_options(
             options, endpoints, timeout, user=user, password=password, token=token

@@ -15,6 +15,9 @@ from zetcd.errors import InvalidArgument
 #: The default address on which `zetcd` listens for native protocol clients.
 DEFAULT_ENDPOINT: Final = "tcp://127.0.0.1:2382"
 DEFAULT_PORT: Final = 2382
+#: The default of a client's ``endpoints`` argument. It is compared by identity, because any other empty value, such as
+#: that of an unset variable, is a mistake.
+FROM_OPTIONS: Final[Iterable[str]] = iter(())
 
 #: A lease is renewed once this fraction of its TTL has elapsed.
 RENEW_SHARE: Final = 1 / 3
@@ -99,6 +102,23 @@ def is_web(endpoint: str) -> bool:
     return endpoint.partition("://")[0].lower() in WEB_SCHEMES or bool(socket_path_of(endpoint))
 
 
+def uses_tls(endpoint: str) -> bool:
+    """Return whether an endpoint is encrypted with TLS."""
+    return endpoint.lower().startswith(("https://", "unixs://"))
+
+
+def _check_encryption(options: ClientOptions) -> None:
+    """Refuse certificates or keys that would be ignored, because their owner counts on encryption."""
+    has_tls, has_curve = options.tls != TlsOptions(), options.curve != CurveOptions()
+    for each in options.endpoints if has_tls or has_curve else ():
+        if not (has_tls and uses_tls(each)) and not (has_curve and not is_web(each)):
+            kind, scheme = ("TLS", "https") if has_tls else ("CURVE", "tcp")
+            raise InvalidArgument(
+                f"the {kind} options would be ignored for the endpoint {each!r}: write {scheme}://host:port, or "
+                "remove them"
+            )
+
+
 def parse_endpoint(text: str) -> str:
     """Convert ``text`` to a complete URL, adding the default scheme and port if they are missing.
 
@@ -159,9 +179,9 @@ def merge_options(
     options = replace(options or ClientOptions(), **{k: v for k, v in login.items() if v})  # type: ignore[arg-type]
     if login.get("password") and not options.user:
         raise InvalidArgument(field="user", value="", limit="given together with password")
-    endpoints = _texts(endpoints)
-    if endpoints:
-        options = replace(options, endpoints=parse_endpoints(endpoints))
+    if endpoints is not FROM_OPTIONS:
+        options = replace(options, endpoints=parse_endpoints(_texts(endpoints)))
+    _check_encryption(options)
     if timeout is not None:
         options = replace(options, timeout=timeout)
     return options

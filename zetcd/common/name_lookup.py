@@ -51,6 +51,14 @@ def is_address(host: str) -> bool:
     return True
 
 
+def is_loopback(host: str) -> bool:
+    """Return whether only local processes can connect to ``host``."""
+    try:
+        return ipaddress.ip_address(host).is_loopback
+    except ValueError:
+        return host == "localhost"
+
+
 def in_url(host: str) -> str:
     """Format a host for use in a URL, with brackets around an IPv6 address."""
     return f"[{host}]" if ":" in host else host

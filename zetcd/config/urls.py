@@ -7,7 +7,7 @@ from collections.abc import Iterable
 from typing import Final, NamedTuple
 from urllib.parse import urlsplit
 
-from zetcd.common.name_lookup import in_url, is_address
+from zetcd.common.name_lookup import in_url, is_address, is_loopback
 
 #: Maximum socket path length that the kernel accepts.
 _SOCKET_PATH_BYTES_MAX: Final = 107
@@ -44,10 +44,7 @@ class HostPort(NamedTuple):
     @property
     def is_loopback(self) -> bool:
         """Whether this is a loopback address, which only local processes can connect to."""
-        try:
-            return ipaddress.ip_address(self.host).is_loopback
-        except ValueError:
-            return self.host == "localhost"
+        return is_loopback(self.host)
 
     def overlaps(self, other: HostPort) -> bool:
         """Return whether listening on both addresses would conflict."""

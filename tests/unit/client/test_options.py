@@ -1,9 +1,14 @@
 from __future__ import annotations
 
+from contextlib import closing
+
 import pytest
 
+from zetcd.client import AsyncClient, Client
+from zetcd.client.curve import CurveOptions
 from zetcd.client.options import ClientOptions, parse_endpoint, parse_endpoints
 from zetcd.client.requests import prefix_end, prefix_range
+from zetcd.client.web import TlsOptions
 from zetcd.errors import InvalidArgument
 
 
@@ -66,3 +71,33 @@ def test_the_end_of_a_prefix_carries(prefix: bytes, end: bytes) -> None:
 
 def test_the_empty_prefix_means_every_key() -> None:
     assert prefix_range(b"") == (b"\0", b"\0")
+
+
+TLS, CURVE = TlsOptions(ca_file="/nonexistent"), CurveOptions(server_keys_file="/nonexistent")
+
+
+@pytest.mark.parametrize("kind", [Client, AsyncClient])
+@pytest.mark.parametrize(
+    ("endpoints", "security"),
+    [
+        ("127.0.0.1:1", {"tls": TLS}),
+        ("http://127.0.0.1:1", {"tls": TLS}),
+        ("unix://a.sock", {"tls": TlsOptions(skips_verification=True)}),
+        ("https://127.0.0.1:2,http://127.0.0.1:1", {"tls": TlsOptions(server_name="db")}),
+        ("http://127.0.0.1:1", {"curve": CURVE}),
+        ("https://127.0.0.1:1", {"curve": CURVE}),
+        ("http://127.0.0.1:1", {"tls": TLS, "curve": CURVE}),
+    ],
+)
+def test_encryption_options_are_never_ignored(kind, endpoints, security):
+    with pytest.raises(InvalidArgument, match=endpoints.split(",")[-1]):
+        kind(endpoints, options=ClientOptions(**security))
+
+
+@pytest.mark.parametrize("kind", [Client, AsyncClient])
+def test_only_omitted_endpoints_mean_the_default(kind):
+    for empty in ("", [], (), " , "):
+        with pytest.raises(InvalidArgument, match="endpoints"):
+            kind(empty)
+    with closing(kind()) as client:
+        assert client.options.endpoints == ("tcp://127.0.0.1:2382",)

@@ -14,7 +14,7 @@ from zetcd.client.grpc.carrier import Relay
 from zetcd.client.grpc.connection import Connection
 from zetcd.client.grpc.translation import GrpcAdapter
 from zetcd.client.key_files import KeyFiles
-from zetcd.client.options import ClientOptions
+from zetcd.client.options import ClientOptions, uses_tls
 from zetcd.client.transport import not_connected
 from zetcd.client.web import TlsOptions, parse_web_address, socket_path_of
 from zetcd.common.client_tls import client_context
@@ -37,7 +37,7 @@ class GrpcTransport:
             InvalidArgument: a certificate or key file is unreadable or invalid.
         """
         self.options = options
-        has_tls = any(each.startswith(("https:", "unixs:")) for each in options.endpoints)
+        has_tls = any(map(uses_tls, options.endpoints))
         self._tls = (tls or self._load_tls(options.tls)) if has_tls else None
         self.number = 0
         self._endpoint = ""

@@ -19,8 +19,8 @@ import click
 
 from zetcd.client import Client, ClientOptions
 from zetcd.client.curve import CurveOptions
-from zetcd.client.options import is_web, parse_endpoint, parse_endpoints
-from zetcd.client.web import TlsOptions, parse_web_address
+from zetcd.client.options import is_web, parse_endpoint, parse_endpoints, uses_tls
+from zetcd.client.web import TlsOptions, parse_web_address, socket_path_of
 from zetcd.commands import flag_parser
 from zetcd.commands.flag_commands import FlagCommand, FlagOption, integer
 from zetcd.commands.flag_parser import CommandLine, first_word
@@ -41,6 +41,7 @@ from zetcd.commands.zetcdctl.printer import Origin, Printable, renderer_of, unsu
 from zetcd.commands.zetcdctl.probing import probed_scheme
 from zetcd.commands.zetcdctl.standard_input import read_input
 from zetcd.common.go_text import parse_int, quote, text_bytes
+from zetcd.common.name_lookup import is_loopback
 from zetcd.common.units import seconds_in
 
 #: The context key that stores the arguments after ``--``, for commands that run another program.
@@ -124,6 +125,10 @@ class Flags:
     auth_jwt_token: str = ""
     discovery_srv: str = ""
     discovery_srv_name: str = ""
+
+    @property
+    def asks_for_encryption(self) -> bool:
+        return any(getattr(self, name) for name in _TLS) or not self.insecure_transport
 
 
 _TYPES: Final[dict[str, Callable[[str], object]]] = {
@@ -261,7 +266,7 @@ class Cli:
         if is_etcdctl and is_default:
             typed = [ETCD_ENDPOINT]
         given = [plain_endpoint(each) for each in typed]
-        if any(getattr(flags, name) for name in _TLS) or not flags.insecure_transport:
+        if flags.asks_for_encryption:
             is_native = is_native_key(flags.cacert) and self._probed_scheme() == "tcp"
             scheme = "tcp" if is_native else "https"
             # As in etcdctl, TLS needs a host, so an unset variable cannot stand for the local member.
@@ -273,9 +278,8 @@ class Cli:
             scheme = "http"
         else:
             scheme = self._probed_scheme() or "tcp"
-            has_secret = self.sends_password or flags.user or flags.password or flags.auth_jwt_token
             # An answer from the network must never be the reason that a secret is sent unencrypted.
-            scheme = "tcp" if scheme == "http" and has_secret else scheme
+            scheme = "tcp" if scheme == "http" and self._has_secret else scheme
         urls = (each if "://" in each else f"{scheme}://{each}" for each in given)
         return list(zip(typed, urls, strict=True))
 
@@ -313,9 +317,15 @@ class Cli:
 
     def anonymous_options(self, endpoints: Sequence[str] = ()) -> ClientOptions:
         """Return the options for a client that does not log in."""
-        flags = self._connection_flags()
+        flags, urls = self._connection_flags(), tuple(endpoints) or self.endpoints
+        if flags.asks_for_encryption:
+            # A failover must not lead from an encrypted endpoint to an unencrypted one.
+            urls = tuple(filter(uses_tls, urls)) or urls
+            if not (uses_tls(urls[0]) or (flags.cacert and not is_web(urls[0]))):
+                self._check_unencrypted(urls)
+                flags = replace(flags, cacert="", cert="", key="", insecure_skip_tls_verify=False)
         return ClientOptions(
-            endpoints=tuple(endpoints) or self.endpoints,
+            endpoints=urls,
             timeout=flags.command_timeout,
             connect_timeout=flags.dial_timeout,
             client="zetcdctl",
@@ -329,6 +339,24 @@ class Cli:
                 server_keys_file=flags.cacert, key_file=flags.key, public_key_file=flags.cert
             ),
         )
+
+    def _check_unencrypted(self, urls: Sequence[str]) -> None:
+        """Refuse to ignore the TLS flags, except where etcdctl does so and no secret leaves the machine."""
+        for url in urls:
+            if not is_web(url):
+                raise bad_arguments(
+                    f"{url} would not be encrypted: name the members' public keys in --cacert, or use https://"
+                )
+            if self._has_secret and not _is_local(url):
+                raise bad_arguments(
+                    f"{url} ignores the TLS flags, so the password or token would be sent unencrypted: use https://, "
+                    "or remove those flags and their ETCDCTL_ variables"
+                )
+
+    @property
+    def _has_secret(self) -> bool:
+        flags = self.flags
+        return bool(self.sends_password or flags.user or flags.password or flags.auth_jwt_token)
 
     @property
     def would_prompt(self) -> bool:
@@ -415,6 +443,11 @@ class Cli:
         """Close the client session."""
         for client in self._clients:
             client.close()
+
+
+def _is_local(url: str) -> bool:
+    """Return whether an endpoint of the etcd API is a Unix socket or on loopback."""
+    return bool(socket_path_of(url)) or is_loopback(parse_web_address(url).host)
 
 
 def _is_running(commands: frozenset[str]) -> bool:

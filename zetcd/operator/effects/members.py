@@ -70,7 +70,8 @@ class Members:
 
     def _connect(self, pod: Pod) -> AsyncClient:
         endpoint = str(WebAddress(self._names.scheme, pod.address, CLIENT_PORT))
-        tls = dataclasses.replace(self._tls, server_name=self._names.host(pod.name))
+        name = self._names.host(pod.name) if self._names.has_tls else ""
+        tls = dataclasses.replace(self._tls, server_name=name)
         options = ClientOptions(endpoints=(endpoint,), tls=tls, client="zetcd-operator")
         return self._stack.enter_context(closing(AsyncClient(options=options)))
 

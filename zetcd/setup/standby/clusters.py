@@ -8,7 +8,8 @@ from dataclasses import replace
 from typing import Final
 
 from zetcd.client import Client, ClientOptions
-from zetcd.client.web import parse_web_address
+from zetcd.client.options import uses_tls
+from zetcd.client.web import TlsOptions, parse_web_address
 from zetcd.config import Config
 from zetcd.errors import ExitCode
 from zetcd.gateway.etcd.proto import rpc_pb2 as pb
@@ -122,8 +123,9 @@ class Clusters:
     def client(self, url: str) -> Client:
         """Return a client for the standby, which accepts the same users and certificates as etcd."""
         given = self.options
+        tls = given.tls if uses_tls(url) else TlsOptions()
         options = ClientOptions(
-            timeout=_CALL_SECONDS, tls=given.tls, user=given.user, password=given.password
+            timeout=_CALL_SECONDS, tls=tls, user=given.user, password=given.password
         )
         return Client(url, options=options)
 

@@ -7,7 +7,9 @@ from http.server import BaseHTTPRequestHandler, HTTPServer
 import pytest
 
 from tests.unit.client.scripted_server import ScriptedServer
+from zetcd.client import Client
 from zetcd.commands.zetcdctl.cli import Cli, Flags
+from zetcd.commands.zetcdctl.exits import CtlError
 from zetcd.errors import InvalidArgument
 
 
@@ -76,3 +78,34 @@ def test_zetcdctl_keeps_the_native_protocol(monkeypatch):
 def test_tls_needs_a_host(flags):
     with pytest.raises(InvalidArgument):
         endpoints(**flags)
+
+
+def options(**flags):
+    return Cli(Flags(**flags), set(flags), profile={}).options()
+
+
+@pytest.mark.parametrize(
+    "flags",
+    [
+        {"endpoints": "http://db:2379", "cacert": "ca.crt", "user": "root:secret"},
+        {"endpoints": "http://db:2379", "cacert": "members.pub", "auth_jwt_token": "token"},
+        {"endpoints": "tcp://127.0.0.1:1", "insecure_skip_tls_verify": True},
+        {"endpoints": "tcp://127.0.0.1:1", "insecure_transport": False},
+    ],
+)
+def test_tls_flags_that_protect_nothing_are_refused(flags):
+    with pytest.raises(CtlError, match=flags["endpoints"]):
+        options(**flags)
+
+
+@pytest.mark.parametrize(
+    "flags", [{"endpoints": "http://db:2379"}, {"endpoints": "http://localhost:1", "user": "a:b"}]
+)
+def test_http_outranks_tls_flags_if_no_secret_leaves_the_machine(flags):
+    with Client(options=options(cacert="ca.crt", **flags)) as client:
+        assert client.options.endpoints == (flags["endpoints"],)
+
+
+def test_tls_flags_rule_out_a_failover_to_http():
+    found = options(endpoints="http://a:1,https://b:1", cacert="ca.crt", user="a:b")
+    assert (found.endpoints, found.tls.ca_file) == (("https://b:1",), "ca.crt")
