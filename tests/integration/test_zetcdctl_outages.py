@@ -7,7 +7,7 @@ import pytest
 from tests.integration.zetcdctl import Control
 from tests.waiting import wait_until
 from zetcd import testing
-from zetcd.client import Client
+from zetcd.client import Client, LeaseSession
 from zetcd.commands.zetcdctl.main import run
 
 pytestmark = pytest.mark.integration
@@ -50,6 +50,22 @@ def test_a_job_keeps_its_exit_code_if_its_lock_cannot_be_released(cluster, tmp_p
         (tmp_path / "done").touch()
         assert holder.wait() == 7
     cluster.restart(member)
+
+
+def test_a_lease_that_cannot_be_renewed_is_not_called_expired(cluster):
+    member = cluster.members[0]
+    with Client([each.endpoint for each in cluster.members], timeout=60) as client:
+        lease = client.lease_grant(5).id
+        # The session keeps the lease alive through the other members.
+        with LeaseSession(client, lease_id=lease):
+            with Control([member.endpoint]).started("lease", "keep-alive", f"{lease:x}") as keeper:
+                while "keepalived" not in keeper.lines(1)[0]:
+                    pass
+                cluster.kill(member)
+                while "keepalived" in (line := keeper.lines(1)[0]):
+                    pass
+                assert ("may have expired" in line, keeper.wait()) == (True, 1)
+            cluster.restart(member)
 
 
 def test_no_command_reports_success_without_a_quorum(cluster):

@@ -247,6 +247,15 @@ def test_the_death_of_zetcdctl_ends_the_job_and_its_orphans(lock):
     wait_until(lambda: has_ended(orphan))
 
 
+@pytest.mark.parametrize("send", [os.kill, os.killpg])
+def test_an_orphan_without_group_or_environment_ends_with_zetcdctl(lock, send):
+    script = "(timeout 100 sh -c 'echo $$; exec sleep 100' &); echo $$; exec sleep 100"
+    holder = lock("env", "-i", f"PATH={os.defpath}", "sh", "-c", script)
+    steps = [announced(holder) for _ in range(2)]
+    send(holder.pid, signal.SIGKILL)
+    wait_until(lambda: all(map(has_ended, steps)))
+
+
 def test_a_job_without_renewals_is_killed_before_its_lock_expires(lock, client):
     holder = lock("sh", "-c", f"{STEP}; true", flags=["--ttl=10"])
     step = announced(holder)
@@ -272,11 +281,28 @@ def test_keeping_a_lost_lease_alive_fails(cluster, client):
         assert keeper.wait() == Exit.ERROR
 
 
-def test_keeping_a_lease_alive_says_that_it_cannot_begin(silent):
-    arguments = ("lease", "keep-alive", "1f", "--command-timeout=0.2s")
-    with Control([f"tcp://{silent}"]).started(*arguments) as keeper:
-        warning = keeper.lines(1)[0]
-        assert (warning.startswith("Warning: "), silent in warning) == (True, True)
+@pytest.mark.parametrize("scheme", ["tcp", "http"])
+def test_keeping_a_lease_alive_fails_if_no_member_answers(silent, scheme):
+    done = Control([f"{scheme}://{silent}"]).run(
+        "lease", "keep-alive", "1f", "--command-timeout=0.2s"
+    )
+    assert (done.returncode, silent in done.stderr) == (Exit.BAD_CONNECTION, True)
+
+
+def test_a_job_gets_all_input_after_the_password(cluster):
+    text = "".join(f"{each}\n" for each in range(5000))
+    done = Control(cluster.endpoints).run("--user=root", "lock", "job", "cat", stdin=f"pw\n{text}")
+    assert (done.returncode, done.stdout) == (0, text)
+
+
+def test_a_transaction_sees_surplus_input_in_an_open_pipe(cluster, client, tmp_path):
+    os.mkfifo(tmp_path / "input")
+    with (tmp_path / "input").open("r+b", buffering=0) as pipe:
+        pipe.write(b"\nput job/b 1\n\n\nput job/d 4\n\n")
+        under = ("sh", "-c", f'exec "$@" <{tmp_path}/input', "sh")
+        with Control(cluster.endpoints).started("txn", under=under) as running:
+            assert running.wait() == Exit.INVALID_INPUT
+    assert not contenders(client)
 
 
 @pytest.mark.parametrize(("rest", "code"), [("put job/b 2\n", Exit.INVALID_INPUT), ("\n \n", 0)])

@@ -223,19 +223,20 @@ class AsyncCalls(AsyncWatchCalls, AsyncUserCalls):
         runs out. To renew a lease in the background, use `AsyncLeaseSession`.
 
         Raises:
-            LeaseNotFound: the lease has expired or was revoked.
+            LeaseNotFound: the lease has expired or was revoked, or no renewal succeeded for a TTL. In the last case,
+                the lease may still exist, and ``__cause__`` is the last failure.
         """
         expiry = float("inf")
         while True:
             begun = time.monotonic()
             try:
                 response = await self.keep_alive_once(lease_id)
-            except InvalidArgument:
+            except (InvalidArgument, LeaseNotFound):
                 raise
             except ZetcdError as error:
                 self._check_open()
-                if isinstance(error, LeaseNotFound) or time.monotonic() >= expiry:
-                    raise LeaseNotFound from error
+                if time.monotonic() >= expiry:
+                    raise LeaseNotFound("not renewed in time, so it may have expired") from error
                 await self.wait(RENEW_RETRY_SECONDS)
                 continue
             expiry = begun + response.ttl

@@ -65,6 +65,9 @@ DELIBERATE: dict[str, Callable[[Met], bool]] = {
     "`-w fields` in `endpoint health` and `endpoint status`": lambda met: (
         met.format == "fields" and met.is_same_without('"RaftTerm" : #\n|"', "endpoint")
     ),
+    "the name in `member add` is empty, is taken, or contains `,` or `=`": lambda met: (
+        met.we_refuse and "invalid member name" in met.ours.stderr
+    ),
     "`-w fields` in `member add`": lambda met: (
         (met.line.command, met.format) == ("member add", "fields")
         and met.only_we_accept

@@ -344,11 +344,11 @@ class Cli:
         """Refuse to ignore the TLS flags, except where etcdctl does so and no secret leaves the machine."""
         for url in urls:
             if not is_web(url):
-                raise bad_arguments(
+                raise CtlError(
                     f"{url} would not be encrypted: name the members' public keys in --cacert, or use https://"
                 )
             if self._has_secret and not _is_local(url):
-                raise bad_arguments(
+                raise CtlError(
                     f"{url} ignores the TLS flags, so the password or token would be sent unencrypted: use https://, "
                     "or remove those flags and their ETCDCTL_ variables"
                 )

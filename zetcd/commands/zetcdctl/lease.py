@@ -88,7 +88,8 @@ def list_leases(cli: Cli) -> None:
 def keep_alive(cli: Cli, arguments: tuple[str, ...], *, once: bool) -> None:
     """Keep a lease alive by renewing it periodically.
 
-    The command runs until you interrupt it. It fails if the lease expires or is revoked.
+    The command runs until you interrupt it. It fails if no member answers at the start, or if the lease is revoked or
+    cannot be renewed in time.
     """
     cli.check()
     lease_id = parse_lease(_only(arguments, "keep-alive"))
@@ -103,7 +104,12 @@ def keep_alive(cli: Cli, arguments: tuple[str, ...], *, once: bool) -> None:
         _check_renewal(cli, lease_id)
         for renewal in cli.client.keep_alive(lease_id):
             cli.show(renewal)
-    except LeaseNotFound:
+    except LeaseNotFound as error:
+        if isinstance(error.__cause__, ZetcdError):
+            raise CtlError(
+                f"lease {lease_id:016x} is no longer kept alive. It could not be renewed within its TTL, so it may "
+                f"have expired: {error.__cause__}"
+            ) from None
         if cli.is_simple:
             emit(b"lease %016x expired or revoked.\n" % lease_id)
         raise CtlError(f"lease {lease_id:016x} is no longer kept alive") from None
@@ -114,7 +120,7 @@ def _check_renewal(cli: Cli, lease_id: int) -> None:
     try:
         cli.client.keep_alive_once(lease_id)
     except ZetcdError as error:
-        if error.retry is RetryClass.NEVER:
+        if error.retry is RetryClass.NEVER or isinstance(error, NotConnected):
             raise
         warn(f"lease {lease_id:016x} has not been renewed yet, and may expire: {error}")
 

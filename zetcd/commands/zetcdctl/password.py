@@ -11,7 +11,7 @@ from collections.abc import Iterator
 from contextlib import contextmanager
 
 from zetcd.commands.zetcdctl.exits import bad_arguments
-from zetcd.commands.zetcdctl.standard_input import read_input
+from zetcd.commands.zetcdctl.standard_input import read_password_line
 
 
 def prompt(question: str) -> str:
@@ -40,7 +40,7 @@ def read_new_password(user: str, *, is_interactive: bool) -> str:
 
 def _line() -> str:
     try:
-        return next(read_input(by_line=True), b"").rstrip(b"\r\n").decode()
+        return read_password_line().decode()
     except UnicodeDecodeError:
         # The client's own error would quote the password.
         raise bad_arguments("the password is not valid UTF-8") from None

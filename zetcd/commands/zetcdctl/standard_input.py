@@ -2,16 +2,25 @@
 
 from __future__ import annotations
 
+import os
 import sys
 from collections.abc import Iterator
-from select import select
-from typing import Final
+from io import BufferedIOBase
+from typing import Final, cast
 
 from zetcd.commands.zetcdctl.exits import CtlError
 
 #: This is twice the size of the largest request that a member can accept (32 MiB) with every byte escaped.
 INPUT_BYTES_MAX: Final = 256 << 20
 _BLOCK_BYTES: Final = 1 << 20
+_PASSWORD_BYTES_MAX: Final = 64 << 10
+
+
+def _stream() -> BufferedIOBase:
+    if sys.__stdin__ is None:
+        # Empty input would mean an empty value or password, which nobody asks for in this way.
+        raise CtlError("standard input is closed")
+    return cast(BufferedIOBase, sys.stdin.buffer)
 
 
 def read_input(*, by_line: bool) -> Iterator[bytes]:
@@ -20,10 +29,7 @@ def read_input(*, by_line: bool) -> Iterator[bytes]:
     Raises:
         CtlError: the input exceeds `INPUT_BYTES_MAX`.
     """
-    if sys.__stdin__ is None:
-        # Empty input would mean an empty value or password, which nobody asks for in this way.
-        raise CtlError("standard input is closed")
-    stream, left = sys.stdin.buffer, INPUT_BYTES_MAX
+    stream, left = _stream(), INPUT_BYTES_MAX
     while part := stream.readline(left + 1) if by_line else stream.read(_BLOCK_BYTES):
         left -= len(part)
         if left < 0:
@@ -37,11 +43,26 @@ def read_input(*, by_line: bool) -> Iterator[bytes]:
             return
 
 
+def read_password_line() -> bytes:
+    """Return one line, without reading ahead, because the rest of the input may belong to a program that we start."""
+    stream, line = _stream(), bytearray()
+    while (byte := stream.read1(1)) not in (b"", b"\n"):
+        line += byte
+        if len(line) > _PASSWORD_BYTES_MAX:
+            raise CtlError(
+                f"the password on standard input exceeds {_PASSWORD_BYTES_MAX >> 10} KiB"
+            )
+    return bytes(line.rstrip(b"\r"))
+
+
 def waiting_line() -> bytes:
     """Return the next line that is not blank, or nothing if that would mean waiting for the writer."""
-    stream, left = sys.stdin.buffer, _BLOCK_BYTES
-    while left > 0 and select([stream], [], [], 0)[0] and (part := stream.read1(_BLOCK_BYTES)):  # type: ignore[union-attr]
-        if text := part.lstrip():
-            return bytes(text.splitlines()[0])
-        left -= len(part)
-    return b""
+    stream = _stream()
+    # Polling the descriptor would miss what is already in the stream's buffer.
+    was_blocking = os.get_blocking(stream.fileno())
+    os.set_blocking(stream.fileno(), False)
+    try:
+        rest = stream.read(_BLOCK_BYTES) or b""
+    finally:
+        os.set_blocking(stream.fileno(), was_blocking)
+    return rest.lstrip().partition(b"\n")[0].rstrip()
