@@ -19,6 +19,7 @@ from zetcd.client.requests import delete, put
 from zetcd.commands.zetcdctl.exits import Exit
 from zetcd.commands.zetcdctl.main import run
 from zetcd.commands.zetcdctl.quick_get import quick_get
+from zetcd.config.urls import parse_initial_cluster
 
 pytestmark = [pytest.mark.integration, pytest.mark.usefixtures("sigint_is_heard")]
 
@@ -312,6 +313,8 @@ def test_adding_a_voter_recommends_a_learner(capsys):
             assert run([f"--endpoints={alone.endpoints}", *add]) == 0
             out, err = capsys.readouterr()
             assert "Note" not in out
+            initial = out.partition('ETCD_INITIAL_CLUSTER="')[2].partition('"')[0]
+            assert len(parse_initial_cluster(initial)) == (2 if flags else 3)
             assert ("--learner" in err) == (not flags)
 
 

@@ -116,10 +116,10 @@ class MemberAdded(NamedTuple):
     is_replacement: bool = False
 
     def initial_cluster(self) -> str:
-        """Return the ``initial-cluster`` value for the new member."""
+        """Return the ``initial-cluster`` value for the new member. It names other unstarted members by their ids."""
         new = self.response.member.id
         return ",".join(
-            f"{self.name if member.id == new else member.name}={url}"
+            f"{self.name if member.id == new else member.name or format(member.id, 'x')}={url}"
             for member in self.response.members
             for url in member.peer_urls
         )
