@@ -111,7 +111,8 @@ def _check_encryption(options: ClientOptions) -> None:
     """Refuse certificates or keys that would be ignored, because their owner counts on encryption."""
     has_tls, has_curve = options.tls != TlsOptions(), options.curve != CurveOptions()
     for each in options.endpoints if has_tls or has_curve else ():
-        if not (has_tls and uses_tls(each)) and not (has_curve and not is_web(each)):
+        is_encrypted = (has_tls and uses_tls(each)) or (has_curve and not is_web(each))
+        if not is_encrypted and not socket_path_of(each):  # A Unix socket has no eavesdroppers.
             kind, scheme = ("TLS", "https") if has_tls else ("CURVE", "tcp")
             raise InvalidArgument(
                 f"the {kind} options would be ignored for the endpoint {each!r}: write {scheme}://host:port, or "

@@ -82,7 +82,7 @@ TLS, CURVE = TlsOptions(ca_file="/nonexistent"), CurveOptions(server_keys_file="
     [
         ("127.0.0.1:1", {"tls": TLS}),
         ("http://127.0.0.1:1", {"tls": TLS}),
-        ("unix://a.sock", {"tls": TlsOptions(skips_verification=True)}),
+        ("tcp://127.0.0.1:1", {"tls": TlsOptions(skips_verification=True)}),
         ("https://127.0.0.1:2,http://127.0.0.1:1", {"tls": TlsOptions(server_name="db")}),
         ("http://127.0.0.1:1", {"curve": CURVE}),
         ("https://127.0.0.1:1", {"curve": CURVE}),

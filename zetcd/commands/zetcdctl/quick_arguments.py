@@ -54,6 +54,8 @@ class QuickCommand:
         #: ``names`` maps the name of each endpoint in the output to its address.
         self.scheme, self.names = _endpoints(flags, has_tls=any(self.files))
         self.addresses = list(self.names.values())
+        if self.scheme == "http":
+            self.files = ["" for _ in _TLS]
         if self.scheme == "tcp":
             is_plain = flags.keys() <= {"endpoints"} and not (profile or is_named_etcdctl())
             if self.is_health or not is_plain or needs_lookup(self.addresses[0][0]):
