@@ -8,11 +8,12 @@ from msgspec.structs import replace
 
 from tests.integration.cluster import PATIENCE_SECONDS, Cluster, wait_until
 from zetcd.errors import NotConnected
+from zetcd.operator.cluster import leader_of
 from zetcd.operator.effects import members, observe
 from zetcd.operator.effects.observe import with_reports
 from zetcd.operator.names import Names
 from zetcd.operator.spec import Auth, SecretKey, Spec, Storage, Tls, template_of
-from zetcd.operator.world import ObservedState, Pod, Record
+from zetcd.operator.world import Claim, ObservedState, Pod, Record
 
 POD = Pod(name="main-0", claim="main-0-volume-1", incarnation="z1", address="127.0.0.1")
 
@@ -37,6 +38,33 @@ def test_another_member_at_the_address_of_a_pod_is_neither_believed_nor_called(
         assert (
             asyncio.run(ask("1f")).error == f"a different member ({own}) is responding at 127.0.0.1"
         )
+
+
+def test_a_closed_member_names_its_leader_without_a_client_connection(tmp_path, monkeypatch):
+    spec = Spec("0.13.0", Storage("8Gi"), tls=Tls("Disabled"))
+    record = Record("uid", POD.incarnation, spec, template_of(spec))
+    pods = (replace(POD, is_running=True, is_closed=True),)
+    world = ObservedState(
+        now=0, name="main", namespace="prod", uid="uid", spec=spec, record=record, pods=pods
+    )
+
+    async def ask(member_id):
+        claim = Claim(name=POD.claim, member=POD.name, incarnation="z1", member_id=member_id)
+        with members.connect_members(Names("main", "prod", has_tls=False), {}) as connections:
+            async with httpx2.AsyncClient(trust_env=False, verify=False) as http:
+                seen = await with_reports(replace(world, claims=(claim,)), connections, http)
+            with pytest.raises(NotConnected):
+                connections.client(POD.name)
+            return seen.answers[POD.name]
+
+    with Cluster(tmp_path, size=1) as cluster:
+        (node,) = cluster.nodes
+        for port in ("CLIENT_PORT", "METRICS_PORT"):
+            monkeypatch.setattr(members, port, node.client_port)
+        monkeypatch.setattr(members, "QUERY_SECONDS", PATIENCE_SECONDS)
+        own = f"{node.config.member_id():x}"
+        wait_until(lambda: leader_of(asyncio.run(ask(own)).verdict) == node.config.name, "a leader")
+        assert "a different member" in asyncio.run(ask("1f")).error
 
 
 def test_the_operator_manages_a_member_with_only_a_password(tmp_path, monkeypatch):

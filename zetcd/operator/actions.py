@@ -99,6 +99,8 @@ class CreatePod(Action, frozen=True):
     #: The members to join if the volume is empty. If none are listed, the pod bootstraps a new cluster.
     join: tuple[str, ...]
     is_voter: bool = False
+    #: See `Pod.is_closed`.
+    is_closed: bool = False
 
 
 class CreateJob(Action, frozen=True):
@@ -109,6 +111,8 @@ class CreateJob(Action, frozen=True):
     restore: Restore
     #: The highest revision that the running members report, which the restored cluster must exceed.
     above: int = 0
+    #: Whether the user has chosen the survivor, and so accepts the loss of any entries that are damaged in its log.
+    accepts_loss: bool = False
 
 
 class CreateCheck(Action, frozen=True):

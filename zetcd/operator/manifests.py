@@ -210,8 +210,12 @@ def member_pod(owner: Owner, order: CreatePod) -> Json:
         "initContainers": [_sidecar(pod, template.backup)] if template.backup else [],
         **placement_of(names, template),
     }
+    incarnation = order.claim.incarnation
     marks = {
-        "config": config_of(names, name, order.claim.incarnation, template, order.join),
+        "config": config_of(
+            names, name, incarnation, template, order.join, is_closed=order.is_closed
+        ),
+        "closed": "true" if order.is_closed else "",
         "founds": "" if order.join else "true",
     }
     return pod.manifest(name, "voter" if order.is_voter else "member", marks, spec)
@@ -236,12 +240,11 @@ def job_pod(owner: Owner, order: CreateJob) -> Json:
     ]
     once = ["sh", "-c", _RESTORE_ONCE, "sh"]
     if source.survivor:
-        # Allow data loss, because the user chose this member after being shown what would be lost.
         command = [
             "zetcdutl",
             "force-new-cluster",
             f"--data-dir={paths.DATA_PATH}",
-            "--min-index=1",
+            *(["--min-index=1"] if order.accepts_loss else []),
             *_forcing_flags(order),
         ]
     elif source.snapshot:

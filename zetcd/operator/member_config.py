@@ -39,13 +39,25 @@ _FIELDS: Final = {
 
 
 def config_of(
-    names: Names, member: str, incarnation: str, template: Template, join: tuple[str, ...]
+    names: Names,
+    member: str,
+    incarnation: str,
+    template: Template,
+    join: tuple[str, ...],
+    *,
+    is_closed: bool = False,
 ) -> str:
     """Return a member's TOML configuration.
 
-    The member joins the peers listed in ``join``, or bootstraps a new cluster if that list is empty.
+    The member joins the peers listed in ``join``, or bootstraps a new cluster if that list is empty. If it
+    ``is_closed``, no client can reach it.
     """
-    return toml_text(_table(names, member, incarnation, template, join))
+    table = _table(names, member, incarnation, template, join)
+    if is_closed:
+        # The etcd gateway must run, because it also serves the probes and the verdict.
+        table["listen-client-urls"] = [f"{names.scheme}://127.0.0.1:{paths.CLOSED_PORT}"]
+        table["gateway"]["native-processes"] = 0
+    return toml_text(table)
 
 
 def problems_of(names: Names, template: Template) -> str:

@@ -18,6 +18,8 @@ CLIENT_PORT: Final = 2379
 PEER_PORT: Final = 2380
 METRICS_PORT: Final = 2381
 NATIVE_PORT: Final = 2382
+#: The client port of a closed member, on loopback. No client, sidecar or forwarded port expects a member there.
+CLOSED_PORT: Final = 2383
 
 VOLUME_PATH: Final = "/var/lib/zetcd"
 DATA_PATH: Final = f"{VOLUME_PATH}/data"

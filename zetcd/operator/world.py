@@ -178,6 +178,8 @@ class Pod(Struct, frozen=True, kw_only=True):
     #: Whether the pod is configured to bootstrap a cluster.
     founds: bool = False
     is_voter: bool = False
+    #: Whether the member is closed to clients. It takes part in elections, and reports on its metrics port.
+    is_closed: bool = False
     #: Whether the user has annotated the pod to request its replacement.
     is_to_replace: bool = False
     #: The value of `Bundle.changed` when the pod's certificates were last refreshed.

@@ -22,7 +22,7 @@ def test_two_restores_to_a_second_and_their_undo(main, namespace, writer):
     namespace.apply(archive_claim())
     client = started(main, writer, backup=BACKUP)
     main.await_condition("BackedUp", "BackedUp")
-    old = main.uids()
+    old, old_endpoints = main.uids(), main.endpoints
     main.edit(restore={"id": "typo", "at": {"mark": "$(HOME); touch /tmp/x"}})
     assert "$(HOME); touch /tmp/x" in main.await_state("Stuck", "restore typo failed")["next"]
     assert main.uids() == old
@@ -44,9 +44,14 @@ def test_two_restores_to_a_second_and_their_undo(main, namespace, writer):
     revision = revision_of(main)
     assert revision > client.acknowledged[-1].revision
 
+    # A client that dials the old members gets its first answer after the recovery.
+    direct = writer(old_endpoints, main.tls())
     restored(main, lambda: main.type(status["keptVolumes"][0]["command"]))
     assert value(main, "greeting") == "after"
     assert revision_of(main) > revision
+    direct.await_writes()
+    direct.check(main.endpoints)
+    assert direct.acknowledged[0].revision > revision
     client.check(main.endpoints)
 
     # The undo has started a new history, which begins after that second.

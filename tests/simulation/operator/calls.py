@@ -104,6 +104,7 @@ def _create_pod(model: Model, action) -> None:
         restore=action.restore.id if is_job else "",
         founds=not is_job and not action.join,
         is_voter=not is_job and action.is_voter,
+        is_closed=not is_job and action.is_closed,
         since=model.now,
     )
     require(pod.name not in model.pods, "it exists")

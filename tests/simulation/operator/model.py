@@ -79,7 +79,7 @@ class Model:
             e for e in connected if e.disk.history and self.pods[e.name].incarnation == incarnation
         ]
         led = next((each.disk.history for each in asked if each.disk.history.leader), None)
-        if all(self._denies(each) for each in asked):
+        if all(self._denies(each) or self.pods[each.name].is_closed for each in asked):
             led = None
         places = {each.node for each in (*self.pods.values(), *self.claims.values()) if each.node}
         return ObservedState(
@@ -126,7 +126,7 @@ class Model:
             file_bytes=disk.history.store_bytes + self.free_bytes,
             used_bytes=disk.history.store_bytes,
             archive=self.archive,
-            is_denied=self._denies(process),
+            is_denied=self._denies(process) and not self.pods[process.name].is_closed,
             leaf_expires=bundle.expires if bundle else 0,
             authority_expires=max(bundle.trusted) if bundle else 0,
         )
@@ -159,11 +159,12 @@ class Model:
         for each in self.histories:
             store.advance(each, connected)
 
-    def write(self) -> History | None:
-        """Send a write through the Service, and return the history that acknowledged it."""
+    def write(self, *, is_direct: bool = False) -> History | None:
+        """Send a write through the Service or to the members' own URLs, and return the history that acknowledged it."""
         for each in self.connected():
             pod, history = self.pods[each.name], each.disk.history
-            is_endpoint = pod.is_voter and pod.is_ready and pod.uid not in self.copied_pods
+            is_routed = is_direct or (pod.is_voter and pod.is_ready)
+            is_endpoint = is_routed and not pod.is_closed and pod.uid not in self.copied_pods
             if is_endpoint and history and history.leader and not history.alarms:
                 history.writes += 1
                 self.served = history

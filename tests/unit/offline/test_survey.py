@@ -9,7 +9,8 @@ import random
 
 import pytest
 
-from tests.unit.offline.check.member_files import MEMBER_ID, MemberFiles, entry, part_of
+from tests.unit.offline.check.member_files import MEMBER_ID, MemberFiles, part_of
+from tests.unit.offline.damaged_log import LAST, LOG, damage_entry, log_of
 from tests.unit.offline.stopped_member import (
     MEMBERS,
     exported_revision,
@@ -21,10 +22,8 @@ from tests.unit.offline.stopped_member import (
 from zetcd.commands.zetcdutl.main import run
 from zetcd.common.revisions import MOVE, Recovery
 from zetcd.config import config_from_table
-from zetcd.core.raft.membership import bootstrap_entries
 from zetcd.errors import ExitCode, ForceRefused, WalCorruption
 from zetcd.health.survivor import RecoverySource
-from zetcd.messages.kv import PutRequest
 from zetcd.messages.raft import ConfState, LogIdentity
 from zetcd.offline.candidates import candidates_at
 from zetcd.offline.check import CheckResult, check_member
@@ -34,26 +33,9 @@ from zetcd.offline.stopped import defragment
 from zetcd.runtime.files.damaged_files import set_aside, set_log_aside
 from zetcd.runtime.files.durable import OSFileSystem
 
-LAST = 60
-
-
-def log_of(members):
-    indexes = range(len(members) + 1, LAST + 1)
-    puts = [entry(each, PutRequest(b"<key %d>" % each, b"v" * 200)) for each in indexes]
-    return [*bootstrap_entries(members), *puts]
-
-
-LOG = log_of(MEMBERS)
-
 
 def revision_at(index):
     return 1 + index - len(MEMBERS)
-
-
-def damage_entry(files, index):
-    key = b"<key %d>" % index
-    (segment,) = (each for each in files.segments() if key in each.read_bytes())
-    files.flip_bit(segment, segment.read_bytes().index(key))
 
 
 def put_aside(files, path):

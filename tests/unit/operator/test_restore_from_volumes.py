@@ -3,11 +3,20 @@
 import pytest
 from msgspec.structs import replace
 
-from tests.simulation.operator import gitops
-from tests.simulation.operator.run import check_reached
+from tests.simulation.operator import faults, gitops
+from tests.simulation.operator.run import SPEC, check_reached
+from tests.unit.offline.damaged_log import LAST, LOG, damage_entry
+from tests.unit.offline.stopped_member import files_of, members_of, surveyed
 from tests.unit.operator.runs import DAY, actions_until, actions_within, ready
+from tests.unit.operator.sample_objects import CLAIM, OWNER, as_the_kubelet_runs_it, stored
+from zetcd.commands.zetcdutl.main import run as zetcdutl
+from zetcd.config import parse_config
+from zetcd.errors import ExitCode
 from zetcd.operator import actions as a
-from zetcd.operator.spec import Point, Restore, Source
+from zetcd.operator import manifests
+from zetcd.operator.effects import facts
+from zetcd.operator.names import DATA_PATH
+from zetcd.operator.spec import Native, Point, Restore, SecretName, Source, template_of
 
 
 def after_a_restore(replicas=3):
@@ -89,6 +98,7 @@ def test_volumes_without_a_quorum_wait_for_the_choice_of_a_survivor():
     run.type_command(run.status["recoveryChoices"][-1]["command"])
     (job,) = actions_until(run, kind=a.CreateJob)
     assert job.above > old.writes
+    assert job.accepts_loss
     assert run.model.write().forced_from is old
 
 
@@ -114,18 +124,131 @@ def test_the_job_runs_the_newer_release_if_the_volumes_were_last_used_by_an_olde
     assert job.template.version == "0.4.0"
 
 
-def test_the_leader_runs_until_the_other_members_have_ended():
+@pytest.mark.parametrize("replicas", [1, 3])
+def test_no_client_reaches_the_old_data_at_a_members_own_url(replicas):
+    run, old, undo = after_a_restore(replicas)
+    run.edit(restore=undo)
+    reached = [None]
+    while not (reached[-1] and reached[-1].forced_from):
+        assert len(reached) < 40, run.lines
+        run.one_pass()
+        reached.append(run.model.write(is_direct=True))
+    assert old not in reached
+
+
+def test_a_closed_member_listens_for_no_client_but_still_for_peers_and_probes():
+    template = replace(template_of(SPEC), native=Native(SecretName("keys")))
+    pod = manifests.member_pod(OWNER, a.CreatePod(CLAIM, template, ("main-1",), is_closed=True))
+    config = parse_config(pod["metadata"]["annotations"]["zetcd.dev/config"])
+    assert config.etcd_api_urls() == ("https://127.0.0.1:2383",)
+    assert config.gateway.native_processes == 0
+    assert config.listen_peer_urls == ("https://0.0.0.0:2380",)
+    assert config.listen_metrics_urls == ("http://0.0.0.0:2381",)
+    assert facts.pod_of(stored(pod)).is_closed
+
+
+def test_a_planned_move_opens_the_members_that_an_earlier_request_has_closed():
+    run, old, undo = after_a_restore()
+    run.edit(restore=undo)
+    run_until(run, lambda: "main-0" in run.model.pods)
+    run.watcher.spent.add(undo.id)
+    run.edit(restore=replace(undo, id="move", bump_revision=0))
+    run.settle()
+    assert run.model.write() is old
+
+
+def next_job(run):
+    """Run the operator until it creates a job, and return that action."""
+    run.performed.clear()
+    run_until(run, lambda: any(isinstance(each, a.CreateJob) for each in run.performed))
+    return next(each for each in run.performed if isinstance(each, a.CreateJob))
+
+
+def force(job, files):
+    """Run the job's command on a member's files, and return its exit code."""
+    (container,) = manifests.job_pod(OWNER, job)["spec"]["containers"]
+    words = as_the_kubelet_runs_it(container)
+    arguments = words[words.index("zetcdutl") + 1 :]
+    return zetcdutl([each.replace(DATA_PATH, str(files.paths.data_dir)) for each in arguments])
+
+
+@pytest.fixture
+def refused(tmp_path, capsys):
+    """Return an undo whose job has met a damaged log, the history to return to, and the damaged files."""
+    run, old, undo = after_a_restore()
+    run.edit(restore=undo)
+    files = files_of(tmp_path, LOG, commit=LAST)
+    damage_entry(files, 41)
+    code = force(next_job(run), files)
+    assert code == ExitCode.CORRUPTION
+    error = capsys.readouterr().err.strip()
+    run.model.change("main-restore", is_finished=True, exit_code=code, error=error)
+    assert actions_until(run, "Stuck", (a.CreatePod, a.CreateJob)) == []
+    return run, old, files
+
+
+def test_an_elected_survivor_loses_damaged_entries_only_on_request(refused):
+    run, _, files = refused
+    _, _, accept = run.status["next"].partition("accept the loss of at least 20 committed entries")
+    run.type_command(accept)
+    assert force(next_job(run), files) == 0
+    assert surveyed(files).is_intact
+    run.settle()
+    check_reached(run)
+
+
+def test_the_other_members_can_take_the_place_of_a_damaged_survivor(refused):
+    run, old, _ = refused
+    damaged = run.model.record.survivor
+    run.model.disk_of(run.model.pods["main-restore"]).failure = (4, "the log is damaged")
+    run.type_command(run.status["next"])
+    (job,) = actions_until(run, kind=a.CreateJob)
+    assert (job.claim.member != damaged, job.accepts_loss) == (True, False)
+    assert run.model.write().writes > old.writes
+
+
+def test_an_elected_survivor_with_an_intact_log_needs_no_consent(tmp_path):
     run, _, undo = after_a_restore()
     run.edit(restore=undo)
-    run_until(run, lambda: run.model.record.survivor)
-    leader = run.model.record.survivor
-    for _ in range(40):
-        members = {name for name, pod in run.model.pods.items() if not pod.restore}
-        run.performed.clear()
-        run.one_pass()
-        if any(isinstance(e, a.DeletePod) and e.pod.name == leader for e in run.performed):
-            break
-    assert members == {leader}
+    files = files_of(tmp_path, LOG, commit=LAST)
+    assert force(next_job(run), files) == 0
+    assert len(members_of(files).voters) == 1
+
+
+def advice_after_the_node_is_deleted(run):
+    """Delete the node that holds the next job's volume, and return the job and the operator's advice."""
+    job = next_job(run)
+    run.model.pods["main-restore"] = replace(run.model.pods["main-restore"], node="")
+    del run.model.nodes[run.model.disks[job.claim.uid].node]
+    run.passes(60, 5)
+    assert "cannot start" in run.status["next"]
+    return job, run.status["next"]
+
+
+def test_the_advice_for_a_job_that_cannot_start_leads_to_another_leader():
+    run, old, undo = after_a_restore()
+    run.edit(restore=undo)
+    job, advice = advice_after_the_node_is_deleted(run)
+    assert "new volume" not in advice
+    assert job.claim.name in advice
+    run.type_command(advice)
+    assert next_job(run).claim != job.claim
+    run.settle()
+    assert run.model.write().forced_from is old
+
+
+def test_the_advice_for_a_chosen_survivor_whose_job_cannot_start_names_the_others():
+    run = ready(replicas=5)
+    for name in ("main-2", "main-3", "main-4"):
+        faults.lose_volume(run, name)
+    run.settle("QuorumLost")
+    run.edit(restore=Restore("first", Source(survivor="main-0")))
+    job, advice = advice_after_the_node_is_deleted(run)
+    assert job.accepts_loss
+    assert "set from.survivor to main-1." in advice
+    assert advice.endswith("kubectl -n prod delete pod main-restore")
+    run.edit(restore=Restore("second", Source(survivor="main-1")))
+    assert [each.claim.member for each in actions_until(run, kind=a.CreateJob)] == ["main-1"]
 
 
 @pytest.mark.parametrize("at", [Point(time="2026-12-18T14:03:21Z"), Point()])

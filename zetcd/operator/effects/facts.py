@@ -110,6 +110,7 @@ def pod_of(source: Json) -> Pod:
         archived=_parse_archive_check(ended),
         founds=bool(annotation(source, "founds")),
         is_voter=metadata["labels"].get(ROLE_LABEL) == "voter",
+        is_closed=bool(annotation(source, "closed")),
         is_to_replace=annotation(source, "replace") == "true",
         certificates=number(source, "certificates"),
         node=spec.get("nodeName", ""),

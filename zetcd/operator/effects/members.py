@@ -24,7 +24,9 @@ from zetcd.errors import (
     UserEmpty,
     ZetcdError,
 )
+from zetcd.health.verdict import Verdict, from_json
 from zetcd.messages.cluster import StatusResponse
+from zetcd.messages.recovery import Recoverable
 from zetcd.operator.cluster import leader_of
 from zetcd.operator.effects.pki import Files
 from zetcd.operator.names import CLIENT_PORT, METRICS_PORT, TLS_FILES, Names
@@ -85,12 +87,8 @@ class Members:
             verdict = await client.health(timeout=QUERY_SECONDS)
         except ZetcdError as error:
             return MemberReport(error=str(error))
-        # After a Kubernetes node restarts, a pod's status may show a stale IP address that now belongs to a member of
-        # another cluster.
-        if member_id and verdict.seen_by != member_id:
-            return MemberReport(
-                error=f"a different member ({verdict.seen_by}) is responding at {pod.address}"
-            )
+        if error_text := _wrong_member(verdict, pod, member_id):
+            return MemberReport(error=error_text)
         self._clients[pod.name] = client
         try:
             status = await self._status(client, can_log_in=bool(leader_of(verdict)))
@@ -132,6 +130,35 @@ class Members:
         await client.authenticate(_ROOT, self._password, timeout=_LOG_IN_SECONDS)
 
 
+def _wrong_member(verdict: Verdict, pod: Pod, member_id: str) -> str:
+    """Return an error message if the verdict is not from the pod's member.
+
+    After a Kubernetes node restarts, a pod's status may show a stale IP address that now belongs to a member of another
+    cluster.
+    """
+    if member_id in ("", verdict.seen_by):
+        return ""
+    return f"a different member ({verdict.seen_by}) is responding at {pod.address}"
+
+
+async def fetch_closed_report(http: httpx2.AsyncClient, pod: Pod, member_id: str) -> MemberReport:
+    """Fetch the verdict of a member that is closed to clients."""
+    try:
+        verdict = from_json(await _monitoring_page(http, pod.address, "/health/cluster"))
+    except (httpx2.HTTPError, ValueError, ZetcdError) as error:
+        return MemberReport(error=str(error) or type(error).__name__)
+    if error_text := _wrong_member(verdict, pod, member_id):
+        return MemberReport(error=error_text)
+    own = (each.recoverable for each in verdict.members if each.id == verdict.seen_by)
+    end = next(own, None) or Recoverable()
+    return MemberReport(verdict=verdict, revision=end.revision, raft_index=end.index)
+
+
+async def _monitoring_page(http: httpx2.AsyncClient, address: str, path: str) -> str:
+    url = httpx2.URL(scheme="http", host=address, port=METRICS_PORT, path=path)
+    return (await http.get(url, timeout=QUERY_SECONDS)).text
+
+
 def problem_of_password(password: str) -> str:
     """Validate a root password read from a Secret. Return an error message, or an empty string if it is valid."""
     if password and password == password.rstrip("\r\n"):
@@ -164,8 +191,7 @@ async def with_metrics(
     The metrics endpoint does not require a certificate, so this works even if the Secrets have been lost.
     """
     with suppress(httpx2.HTTPError, ValueError):
-        url = httpx2.URL(scheme="http", host=address, port=METRICS_PORT, path="/metrics")
-        return read_metrics(response, (await http.get(url, timeout=QUERY_SECONDS)).text)
+        return read_metrics(response, await _monitoring_page(http, address, "/metrics"))
     return response
 
 

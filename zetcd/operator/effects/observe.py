@@ -5,6 +5,7 @@ from __future__ import annotations
 import asyncio
 import time
 from collections.abc import Iterable, Iterator
+from functools import partial
 from typing import Final
 
 import httpx2
@@ -18,7 +19,13 @@ from zetcd.operator.cluster import leader_of, verdict_of
 from zetcd.operator.effects import facts, pki
 from zetcd.operator.effects.admission import create_member_pod
 from zetcd.operator.effects.kube import Kube, KubeError
-from zetcd.operator.effects.members import QUERY_SECONDS, Members, problem_of_password, with_metrics
+from zetcd.operator.effects.members import (
+    QUERY_SECONDS,
+    Members,
+    fetch_closed_report,
+    problem_of_password,
+    with_metrics,
+)
 from zetcd.operator.manifests import Owner
 from zetcd.operator.member_config import problems_of
 from zetcd.operator.names import CLUSTER_LABEL, MANAGED_BY, NATIVE_FILES, TLS_FILES, Names
@@ -274,7 +281,8 @@ async def with_reports(
     needs_metrics = spec.backup or is_updating or (bundle and len(bundle.trusted) > 1)
 
     async def ask(pod: Pod) -> tuple[str, MemberReport]:
-        response = await members.fetch_report(pod, ids.get(pod.claim, ""))
+        fetch = partial(fetch_closed_report, http) if pod.is_closed else members.fetch_report
+        response = await fetch(pod, ids.get(pod.claim, ""))
         return pod.name, await with_metrics(
             response, http, pod.address
         ) if needs_metrics else response
@@ -296,8 +304,11 @@ async def with_reports(
 async def _with_members(observed: ObservedState, spec: Spec, members: Members) -> ObservedState:
     """Add the member list, alarms and auth status, which are available only from a member that has a quorum."""
     responses, leader = observed.answers, leader_of(verdict_of(observed.answers.values()))
+    closed = {each.name for each in observed.pods if each.is_closed}
     reached = [
-        name for name, each in responses.items() if leader_of(each.verdict) and not each.is_denied
+        name
+        for name, each in responses.items()
+        if leader_of(each.verdict) and not (each.is_denied or name in closed)
     ]
     if not leader or not reached:
         return observed

@@ -136,6 +136,7 @@ def start_pods(cluster: Cluster) -> Step | None:
             cluster.template_for(each.claim),
             join=tuple(name for name in everyone if name != each.name) or everyone,
             is_voter=each.is_voter,
+            is_closed=bool(cluster.record.outdated_by),
         )
         for each in cluster.replicas
         if each.pod is None and each.claim and each.claim.member_id and not damage_of(cluster, each)

@@ -4,7 +4,7 @@ An archive or snapshot is first restored to a new volume while the old members c
 restore causes no downtime. A single update to the operator's record then switches to the new incarnation, and the pod
 rules do the rest.
 
-Retained or copied volumes hold old revisions and leases. Their members first run outside the Service to elect a leader,
+Retained or copied volumes hold old revisions and leases. Their members first run closed to clients to elect a leader,
 which has every acknowledged write, and the cluster is then recovered with that leader as the survivor.
 """
 
@@ -25,7 +25,7 @@ from zetcd.operator.actions import (
     step,
 )
 from zetcd.operator.cluster import Cluster, leader_of
-from zetcd.operator.rules.advice import list_command, unreachable_advice
+from zetcd.operator.rules.advice import list_command, restore_command, unreachable_advice
 from zetcd.operator.rules.pods import stop_all
 from zetcd.operator.rules.troubles import usable_survivors
 from zetcd.operator.rules.volumes import (
@@ -45,6 +45,8 @@ _FIELDS: Final = {
     "--to-revision": "at.revision",
     "--to-time": "at.time",
 }
+#: The command that a forcing job offers when it refuses to lose entries.
+_ACCEPT_LOSS: Final = "zetcdutl force-new-cluster with --min-index"
 
 
 def restore(cluster: Cluster) -> Step | None:
@@ -53,6 +55,8 @@ def restore(cluster: Cluster) -> Step | None:
     job = cluster.job
     record = cluster.record
     wanted = order.id if order else record.restores[-1] if record.survivor else ""
+    if order and job and _asks_for_new_election(cluster, order, job):
+        return step(State.RESTORING, "elect a leader again", cluster.save(survivor=""))
     if job is not None and job.restore != wanted and not job.is_terminating:
         return step(State.RESTORING, "", DeletePod(job))
     if order is None:
@@ -62,6 +66,15 @@ def restore(cluster: Cluster) -> Step | None:
     if order.source.volumes:
         return _take_volumes(cluster, order)
     return _restore_into_new_volume(cluster, order)
+
+
+def _asks_for_new_election(cluster: Cluster, order: Restore, job: Pod) -> bool:
+    """Return whether a new request names the outdated volumes in use, whose survivor could not be forced."""
+    record = cluster.record
+    is_same = incarnation_of(cluster.world.uid, order) == record.incarnation
+    return is_same and bool(
+        record.outdated_by and record.survivor and (job.exit_code or job.obstacle)
+    )
 
 
 def _done(cluster: Cluster, order: Restore, **changes: object) -> Save:
@@ -145,8 +158,10 @@ def _with_own_archive(cluster: Cluster, order: Restore) -> Restore:
 
 def _job_status(cluster: Cluster, job: Pod) -> Step:
     """Report the status of a restore job that has failed or has not finished yet."""
+    again = cluster.names.kubectl(f"delete pod {job.name}")
     if job.is_finished and not job.is_terminating:
-        again = cluster.names.kubectl(f"delete pod {job.name}")
+        if _ACCEPT_LOSS in job.error:
+            return notice(State.STUCK, _refused_loss(cluster, job))
         text = "Either change spec.restore and give it a new id, or remove it"
         if cluster.record.outdated_by and cluster.restore is None:
             text = "To restore other data, change spec.restore and give it a new id"
@@ -158,9 +173,32 @@ def _job_status(cluster: Cluster, job: Pod) -> Step:
         return notice(State.STUCK, advice)
     if job.obstacle and cluster.is_stable_for(job, cluster.waits.settle):
         text = "To retry on a new volume, give spec.restore a new id"
+        if job.incarnation == cluster.record.incarnation:
+            text = f"It needs the volume {job.claim}.{_other_survivors(cluster)}"
+            text += f" To retry once the cause is gone: {again}"
         return notice(State.STUCK, f"restore {job.restore} cannot start: {job.obstacle}. {text}")
     logs = cluster.names.kubectl(f"logs {job.name}")
     return notice(State.RESTORING, f"restore {job.restore} is running. To see its progress: {logs}")
+
+
+def _refused_loss(cluster: Cluster, job: Pod) -> str:
+    """Return the choices after a forcing job has refused a damaged log."""
+    survivor = cluster.record.survivor
+    accept = restore_command(cluster, {"survivor": survivor})
+    damage, _, loss = job.error.partition(_ACCEPT_LOSS)[0].rpartition(". ")
+    return f"restore {job.restore} failed on {survivor}: {damage}.{_other_survivors(cluster)} {loss}{accept}"
+
+
+def _other_survivors(cluster: Cluster) -> str:
+    """Return advice on how to continue from a different member, or an empty string if there is none."""
+    record = cluster.record
+    others = [each.name for each in usable_survivors(cluster) if each.name != record.survivor]
+    if not others:
+        return ""
+    if record.outdated_by:
+        command = restore_command(cluster, {"volumes": record.incarnation})
+        return f" To let the members elect a leader again, which loses nothing: {command}"
+    return f" To use another member, give spec.restore a new id, and set from.survivor to {' or '.join(others)}."
 
 
 def _earlier_histories(cluster: Cluster) -> str:
@@ -208,13 +246,12 @@ def elect_survivor(cluster: Cluster) -> Step | None:
 
     Until there is a leader, the later rules start the members, and report a lost quorum as usual.
     """
-    if not cluster.record.outdated_by:
-        return None
+    is_outdated = bool(cluster.record.outdated_by)
     members = [each for each in cluster.world.pods if not each.restore]
-    if any(each.is_voter for each in members):
-        # While clients can write, another member could take over and get ahead of the leader.
+    if any(each.is_closed != is_outdated for each in members):
+        # Members are closed to clients for as long as their volumes are outdated, and only a restart changes that.
         return stop_all(cluster, State.RESTORING, members)
-    if not (name := cluster.leader):
+    if not (is_outdated and (name := leader_of(cluster.verdict))):
         return None
     if not any(e.name == name and e.claim and not e.claim.is_lost for e in cluster.replicas):
         text = f"the restore cannot continue from the leader {name}, because the operator has no volume for it"
@@ -240,9 +277,7 @@ def force_survivor(cluster: Cluster) -> Step | None:
             State.RESTORING, text, cluster.save(survivor="")
         )
     members = [each for each in cluster.world.pods if not each.restore]
-    # An elected survivor stops last. It would hand over to a member that accepts writes at its own URL.
-    followers = [each for each in members if record.outdated_by and each.name != record.survivor]
-    if stopping := stop_all(cluster, State.RESTORING, followers or members):
+    if stopping := stop_all(cluster, State.RESTORING, members):
         return stopping
     if job is None:
         return _start_forcing(cluster, claim)
@@ -262,11 +297,13 @@ def _start_forcing(cluster: Cluster, claim: Claim) -> Step:
     if cluster.restore is not None:
         # The `restore` rule would delete the job, and it reports what the newer request waits for.
         return step(State.RESTORING, "")
-    bump = asked.bump_revision if asked and asked.id == record.restores[-1] else None
-    order = Restore(record.restores[-1], Source(survivor=record.survivor), bump_revision=bump)
+    if asked is None or asked.id != record.restores[-1]:
+        asked = Restore(record.restores[-1])
+    order = Restore(asked.id, Source(survivor=record.survivor), bump_revision=asked.bump_revision)
     template = cluster.template_for(claim)
     if record.outdated_by:
         # The volumes may have last run a release whose recovery keeps the leases.
         template = max(template, cluster.template, key=lambda each: release_of(each.version))
-    start = CreateJob(claim, template, order, record.outdated_by)
+    is_chosen = not record.outdated_by or asked.source.survivor == record.survivor
+    start = CreateJob(claim, template, order, record.outdated_by, accepts_loss=is_chosen)
     return step(State.RESTORING, f"make {record.survivor} the only member", start)
