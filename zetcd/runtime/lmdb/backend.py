@@ -46,7 +46,7 @@ from zetcd.runtime.lmdb.file_names import TABLE_NAMES, TABLES_NAME
 from zetcd.runtime.lmdb.page_copy import LmdbCopy
 from zetcd.runtime.lmdb.pages import current_meta, free_pages, missing_bytes
 from zetcd.runtime.lmdb.read_ahead import ReadAhead
-from zetcd.runtime.lmdb.row_checks import RowChecks
+from zetcd.runtime.lmdb.row_checks import Genuine, RowChecks
 from zetcd.runtime.lmdb.table import LmdbReadTable, LmdbWriteTable, Pair
 from zetcd.runtime.lmdb.trees import END, StoreFile, Trees
 
@@ -66,7 +66,7 @@ _META: Final = int(Table.META)
 class Reader:
     """What one thread remembers between its transactions."""
 
-    __slots__ = ("file", "genuine_rows", "keys", "read_ahead")
+    __slots__ = ("file", "genuine", "keys", "read_ahead")
 
     def __init__(
         self, descriptor: int, page_bytes: int, keys: EncryptionKeys | None, *, is_checked: bool
@@ -74,7 +74,7 @@ class Reader:
         self.read_ahead = ReadAhead(descriptor)
         #: The verified pages, or None if the store is in memory and needs no checks.
         self.file = StoreFile(descriptor, page_bytes) if is_checked else None
-        self.genuine_rows: set[int] = set()
+        self.genuine = Genuine()
         self.keys = keys
 
 
@@ -249,7 +249,7 @@ class LmdbBackend:
         except BaseException:
             transaction.abort()
             raise
-        return RowChecks(trees, reader.genuine_rows, reader.keys, is_writer=is_writer)
+        return RowChecks(trees, reader.genuine, reader.keys, is_writer=is_writer)
 
     def observe_commits(self, observe: Callable[[float], None]) -> None:
         """Call ``observe`` with the duration of each commit, in seconds."""

@@ -129,7 +129,7 @@ class _Loader:
                 rows, size = rows + step_rows, size + step_size
         finally:
             self._reader.read_ahead.reset()
-            self._reader.genuine_rows.clear()
+            self._reader.genuine.clear()
         return at
 
     def close(self) -> None:

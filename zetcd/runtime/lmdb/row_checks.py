@@ -24,6 +24,8 @@ from zetcd.runtime.lmdb.trees import Trees
 #: The number of rows that a process remembers, at about 70 bytes each. It exceeds the number of keys that a gateway
 #: caches, so that a list of cached keys reads no record.
 _GENUINE_ROWS_MAX: Final = 75_000
+#: The number of batches of index rows that it remembers.
+_GENUINE_BATCHES_MAX: Final = 4_096
 #: Once a transaction has read this many bytes of large records for its checks, it reads only their first pages.
 _WHOLE_RECORDS_BYTES: Final = 1024 * 1024
 _INDEX: Final = Table.INDEX
@@ -31,10 +33,26 @@ _LEASE_KEYS: Final = Table.LEASE_KEYS
 _REV: Final = Table.REV
 
 
+class Genuine:
+    """The hashes of what has been verified or written in earlier transactions."""
+
+    __slots__ = ("batches", "rows")
+
+    def __init__(self) -> None:
+        self.rows: set[int] = set()
+        #: Index rows that were read together. One lookup for a batch is much faster than one for each row.
+        self.batches: set[int] = set()
+
+    def clear(self) -> None:
+        self.rows.clear()
+        self.batches.clear()
+
+
 class RowChecks:
     """The checks of one transaction. Every method raises `lmdb.CorruptedError` if it finds damage."""
 
     __slots__ = (
+        "_batches",
         "_genuine",
         "_is_writer",
         "_keys",
@@ -45,13 +63,14 @@ class RowChecks:
     )
 
     def __init__(
-        self, trees: Trees, genuine: set[int], keys: EncryptionKeys | None, *, is_writer: bool
+        self, trees: Trees, genuine: Genuine, keys: EncryptionKeys | None, *, is_writer: bool
     ) -> None:
-        """``genuine`` has the hashes of the rows that this process has verified or written, and is updated in place."""
+        """``genuine`` is updated in place."""
         self.trees = trees
         #: Opens a table of the transaction. It is set only while the transaction is open.
         self.open_table: Callable[[Table], ReadTable] | None = None
-        self._genuine = genuine
+        self._genuine = genuine.rows
+        self._batches = genuine.batches
         self._keys = keys
         self._read_bytes = 0
         self._is_writer = is_writer
@@ -78,9 +97,16 @@ class RowChecks:
 
     def verify_all(self, table: Table, rows: Sequence[tuple[bytes, bytes]]) -> None:
         """Verify each of the rows."""
+        batch = hash(tuple(rows))
+        if table is _INDEX and batch in self._batches:
+            return
         if not self._genuine.issuperset(map(hash, rows)):
             for row in rows:
                 self.verify(table, row)
+        if table is _INDEX:
+            if len(self._batches) >= _GENUINE_BATCHES_MAX:
+                self._batches.clear()
+            self._batches.add(batch)
 
     def verify_liveness(self, rows: Sequence[tuple[bytes, bytes]], entries: list[bytes]) -> None:
         """Verify what a count needs from index rows with these entries, without reading the values of live keys.
@@ -106,6 +132,7 @@ class RowChecks:
     def forget(self, row: tuple[bytes, bytes]) -> None:
         """Note that a row has been removed."""
         self._genuine.discard(hash(row))
+        self._batches.clear()
 
     def _add(self, hashed: int) -> None:
         if len(self._genuine) >= _GENUINE_ROWS_MAX:
