@@ -242,12 +242,12 @@ class Stage:
         self._session.send("GOAWAY", 0, encode("GoAway", fields))
 
     async def _redirect(self, answers: list[str]) -> None:
-        """Send REDIRECT, and give each of the client's next connections one of the answers."""
+        """Send REDIRECT, and let each member that the client then greets give one of the answers."""
         session, requested = self._session, self._features
         if "redirect" not in requested:
             raise Failed("HELLO does not ask for the feature redirect")
-        asked = {session.gateway}
-        for answer in answers:
+        asked = [session.gateway]
+        while len(asked) <= len(answers):
             hello = asyncio.create_task(self._hello())
             try:
                 # Like a member, repeat the frame, because the client may still be finishing its previous search.
@@ -257,9 +257,12 @@ class Stage:
                 connection = await hello
             finally:
                 hello.cancel()
-            if connection.gateway in asked:
-                raise Failed("the client does not ask each of the other members once")
-            asked.add(connection.gateway)
+            if connection.gateway not in asked:
+                asked.append(connection.gateway)
+            elif connection.gateway not in asked[1:][-1:]:
+                # As in `_accept`, a client may replace a connection that it takes for stalled, but it may not go back.
+                raise Failed(f"the client returns to member {connection.gateway} after {asked}")
+            answer = answers[len(asked) - 2]
             if answer == "cut":
                 connection.cut()
             elif answer != "silence":
