@@ -7,7 +7,7 @@ import { Region, button, command, fill, form, h, input } from "./dom.js";
 import { editors } from "./editor.js";
 import { counted } from "./format.js";
 import { keyView, openEditor } from "./key.js";
-import { askSearch, searchView } from "./search.js";
+import { askSearch, dropBeginning, searchView } from "./search.js";
 import { explainer, mayWrite, session } from "./session.js";
 
 const PAGE_NAMES = 100;
@@ -30,15 +30,15 @@ function levelsOf(key, separator) {
 /**
  * Converts URL parameters to a location in the key hierarchy. If no prefix is given, the key is shown under its parent.
  */
-function placeOf({ key = "", in: within, sep = "/", rev, at, upto, find = "", deleted }) {
+function placeOf({ key = "", in: within, sep = "/", rev, at, upto, find = "", deleted, all }) {
   const separator = sep === "none" ? "" : (sep[0] ?? "/");
   const withDeleted = deleted === "1";
-  const isSearch = Boolean(find) || withDeleted;
+  const isSearch = Boolean(find) || withDeleted || all === "1";
   const prefix = within ?? (isSearch ? "" : levelsOf(key, separator).at(-1)) ?? "";
   const revision = /^\d{1,15}$/.test(rev) ? Number(rev) : 0;
   // Discard the time that the user entered when the revision changes.
   const past = (changes) => (changes && "rev" in changes ? {} : { rev: revision, at, upto });
-  const kept = { in: prefix, sep: sep !== "/" && sep, find, deleted: +withDeleted };
+  const kept = { in: prefix, sep: sep !== "/" && sep, find, deleted: +withDeleted, all };
   const link = (changes) => address("keys", { ...kept, ...past(changes), ...changes });
   return { key, prefix, separator, revision, find, withDeleted, isSearch, link };
 }
@@ -152,8 +152,9 @@ class KeysPage {
     this.place = place;
     if (!editors.get("")?.isChanged) editors.delete("");
     if (before?.link() !== place.link()) {
-      this.search.value = nameOf(this.rest ?? "");
-      this.rest = null;
+      if (this.typedLevel === place.prefix) dropBeginning(this.search, place.prefix.slice(before.prefix.length));
+      else this.search.value = "";
+      this.typedLevel = null;
       fill(this.crumbs, crumbs(place));
       this.#loadList(focused);
     }
@@ -178,7 +179,7 @@ class KeysPage {
     const typed = prefix + parseName(this.search.value);
     const level = levelsOf(typed, separator).at(-1) ?? "";
     if (level.length <= prefix.length) return this.#loadList();
-    this.rest = typed.slice(level.length);
+    this.typedLevel = level;
     location.hash = link({ in: level });
   }
 
