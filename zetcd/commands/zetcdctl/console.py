@@ -3,11 +3,16 @@
 The proxy listens on the loopback interface and requires a random path prefix, so that other local users and other
 websites cannot use the certificate. The certificate does not log the user in, so the console still prompts for a
 password. Each request is forwarded over a new connection, and the response is streamed back.
+
+When the proxy leaves a member, it repeats the reads that have no response yet, and ends the open watches, which the
+page then resumes. It never repeats a write.
 """
 
 from __future__ import annotations
 
 import asyncio
+import json
+import re
 import secrets
 from contextlib import closing, suppress
 from typing import Final
@@ -15,20 +20,35 @@ from typing import Final
 import click
 import h11
 
-from zetcd.client.grpc.transport import tls_context
-from zetcd.client.web import WebAddress, parse_web_address
+from zetcd.api.calls import CALLS, COMPOSED, RetryPolicy, Route
 from zetcd.commands.zetcdctl.cli import Cli, command, emit
+from zetcd.commands.zetcdctl.console_members import READ_BYTES, Members, Streams, head
 from zetcd.commands.zetcdctl.exits import CtlError, Exit, bad_arguments
+from zetcd.errors import Code
 
 _HOST: Final = "127.0.0.1"
-_READ_BYTES: Final = 65_536
 #: The timeout for receiving request headers. Browsers may open a connection well before they send a request.
 _HEAD_SECONDS: Final = 30.0
 #: Connections beyond this limit are closed immediately. A browser typically opens six connections.
 _CONNECTIONS_MAX: Final = 128
-_REPLACED: Final = (b"host", b"origin", b"connection", b"referer", b"cookie")
-
-Streams = tuple[asyncio.StreamReader, asyncio.StreamWriter]
+#: The calls that change nothing, and can therefore be sent to a second member.
+_READS: Final = frozenset(
+    path.encode()
+    for paths in (
+        COMPOSED["/etcdserverpb.Watch/Watch"],
+        *(
+            call.json_paths
+            for call in CALLS.values()
+            if call.repeated is RetryPolicy.ALWAYS and call.route is not Route.LOG
+        ),
+    )
+    for path in paths
+)
+_TOKEN: Final = b"grpc-metadata-token"
+_BASE64URL: Final = re.compile(rb"[\w-]+")
+_RENEWAL: Final = b"/console/token"
+#: The number of sign-ins whose tokens are renewed. Each browser tab has its own.
+_TOKENS_MAX: Final = 64
 
 
 @command("console", short_help="Serves the web console locally, using your client certificate")
@@ -44,7 +64,7 @@ def console(cli: Cli, *, port: int) -> None:
 
     This command prints a URL on 127.0.0.1 and serves the console there until you press Ctrl-C. It works without a
     quorum, and you do not need to install a certificate in your browser. If authentication is enabled, the console
-    prompts for a password.
+    prompts for a password. The proxy leaves a member that hangs or has no leader, if another endpoint serves.
     """
     cli.check()
     if not cli.is_web:
@@ -55,21 +75,50 @@ def console(cli: Cli, *, port: int) -> None:
     asyncio.run(_Proxy(cli).run(port))
 
 
+class _Tokens:
+    """Exchanges the browser's tokens for fresh ones as it uses them.
+
+    Using a token extends it only at the gateway that handles the request. Any other member, and the same one after a
+    restart, goes by the time at which the token was issued.
+    """
+
+    def __init__(self, members: Members) -> None:
+        self._members = members
+        #: Maps each token that the browser has sent to its latest replacement, least recently used first.
+        self._latest: dict[bytes, bytes] = {}
+        self._used: set[bytes] = set()
+
+    def use(self, token: bytes) -> bytes:
+        """Return the token to send in place of the browser's, and have it renewed."""
+        self._latest[token] = self._latest.pop(token, token)
+        self._used.add(token)
+        if len(self._latest) > _TOKENS_MAX:
+            oldest = next(iter(self._latest))
+            del self._latest[oldest]
+            self._used.discard(oldest)
+        return self._latest[token]
+
+    async def renew_used(self) -> None:
+        """Renew the tokens that were used since the last call. An unused token is left to expire."""
+        used, self._used = self._used, set()
+        for token in used:
+            headers = [(b"authorization", self._latest.get(token, token))]
+            status, fresh = await self._members.get(self._members.current, _RENEWAL, headers)
+            if status == 200 and _BASE64URL.fullmatch(fresh) and token in self._latest:
+                self._latest[token] = fresh
+
+
 class _Proxy:
     """A local HTTP proxy that forwards console requests to a member."""
 
     def __init__(self, cli: Cli) -> None:
-        options = cli.anonymous_options()
-        #: The member addresses, with the most recently reached member first.
-        self._members = [parse_web_address(each) for each in options.endpoints]
-        self._seconds = options.connect_timeout
-        self._tls = tls_context(options.tls)
-        self._tls.set_alpn_protocols(["http/1.1"])
+        self._members = Members(cli.anonymous_options())
+        self._tokens = _Tokens(self._members)
         self._prefix = f"/{secrets.token_urlsafe(16)}".encode()
         self._connections = 0
 
     async def run(self, port: int) -> None:
-        await self._check()
+        await self._members.start()
         try:
             server = await asyncio.start_server(self._accept, _HOST, port)
         except OSError as error:
@@ -78,55 +127,13 @@ class _Proxy:
         emit(f"The console is at {address}/console/\nPress Ctrl-C to stop.\n".encode())
         # Avoid `serve_forever`, because it waits for open watches to finish when it is canceled.
         with closing(server):
-            while True:  # noqa: ASYNC110 - a Ctrl-C that arrives at a name lookup's thread does not wake the loop
-                await asyncio.sleep(1)
+            await asyncio.gather(self._members.monitor(), self._renew_tokens())
 
-    async def _check(self) -> None:
-        """Check that a member is serving the console, so that errors appear in the terminal, not the browser."""
-        member, status = await self._page_status()
-        for _ in range(len(self._members) - 1):
-            if status.startswith(b"HTTP/"):
-                break
-            # Move this member to the end of the list. It accepts connections, but its process may be paused.
-            self._members.sort(key=member.__eq__)
-            member, status = await self._page_status()
-        if not status.startswith(b"HTTP/"):
-            advice = "check the URL scheme, --cert and --key"
-            raise CtlError(f"{member} is not responding: {advice}", Exit.BAD_CONNECTION)
-        if status.split()[1:2] != [b"200"]:
-            answer = status.decode("latin-1").strip()
-            raise CtlError(
-                f"{member} responded with {answer!r}; check the console setting on that member"
-            )
-
-    async def _page_status(self) -> tuple[WebAddress, bytes]:
-        """Request the console page from the first reachable member.
-
-        Return the member and the HTTP status line, which is empty if there was no response.
-        """
-        member, (reader, writer) = await self._connect()
-        request = h11.Request(method="GET", target="/console/", headers=[("host", _HOST)])
-        with closing(writer), suppress(OSError):
-            writer.write(_head(request, request.target, member))
-            return member, await asyncio.wait_for(reader.readline(), self._seconds)
-        return member, b""
-
-    async def _connect(self) -> tuple[WebAddress, Streams]:
-        """Connect to the first reachable member, and return its address and the connection's streams."""
-        failures = []
-        for member in tuple(self._members):
-            tls = self._tls if member.scheme == "https" else None
-            try:
-                async with asyncio.timeout(self._seconds):
-                    streams = await asyncio.open_connection(member.host, member.port, ssl=tls)
-            except OSError as error:
-                failures.append(f"{member}: {str(error) or 'no answer in time'}")
-            else:
-                self._members.sort(key=member.__ne__)
-                return member, streams
-        raise CtlError(
-            f"cannot connect to any endpoint: {'; '.join(failures)}", Exit.BAD_CONNECTION
-        )
+    async def _renew_tokens(self) -> None:
+        while True:
+            # This also wakes the loop for a Ctrl-C that arrives at a name lookup's thread.
+            await asyncio.sleep(1)
+            await self._members.until_left(self._tokens.renew_used())
 
     async def _accept(self, reader: asyncio.StreamReader, writer: asyncio.StreamWriter) -> None:
         self._connections += 1
@@ -138,7 +145,9 @@ class _Proxy:
             except h11.RemoteProtocolError:
                 writer.write(_refusal(400, "Invalid HTTP request."))
             except CtlError as error:
-                writer.write(_refusal(502, str(error)))
+                # As a gRPC status, which tells the page that it may try again.
+                failure = {"code": Code.UNAVAILABLE.value, "message": str(error)}
+                writer.write(_refusal(502, json.dumps(failure), "application/json"))
             finally:
                 self._connections -= 1
 
@@ -146,7 +155,7 @@ class _Proxy:
         parser = h11.Connection(h11.SERVER)
         async with asyncio.timeout(_HEAD_SECONDS):
             while (request := parser.next_event()) is h11.NEED_DATA:
-                parser.receive_data(await reader.read(_READ_BYTES))
+                parser.receive_data(await reader.read(READ_BYTES))
         if not isinstance(request, h11.Request):
             return
         prefix, target = request.target[: len(self._prefix)], request.target[len(self._prefix) :]
@@ -154,31 +163,59 @@ class _Proxy:
         if not (is_known and target.startswith((b"/console/", b"/v3/"))):
             writer.write(_refusal(404, "Use the URL printed by zetcdctl console."))
             return
-        member, (answer, upstream) = await self._connect()
-        with closing(upstream):
-            upstream.write(_head(request, target, member) + parser.trailing_data[0])
-            sending = asyncio.create_task(_copy(reader, upstream))
-            await _copy(answer, writer)
+        is_read = request.method == b"GET" or target in _READS
+        exchange = _Exchange(reader, writer, parser.trailing_data[0])
+        for others in reversed(range(len(self._members))):
+            member, streams = await self._members.connect()
+            headers = [(n, self._tokens.use(v) if n == _TOKEN else v) for n, v in request.headers]
+            relay = exchange.relay(head(request.method, target, headers, member), streams)
+            # A write stays with its member, which alone can tell its outcome.
+            with closing(streams[1]):
+                await (self._members.until_left(relay) if is_read else relay)
+            if exchange.is_answered or reader.at_eof():
+                return
+            if not (is_read and others) or exchange.body is None:
+                # Never just close the connection, because the browser may then repeat the request on its own.
+                raise CtlError(f"{member} did not respond")
+
+
+class _Exchange:
+    """A browser's request and the response to it."""
+
+    def __init__(
+        self, reader: asyncio.StreamReader, writer: asyncio.StreamWriter, body: bytes
+    ) -> None:
+        self._reader = reader
+        self._writer = writer
+        #: The part of the request's body that has been read, or None if it is too long to keep for another member.
+        self.body: bytes | None = body
+        self.is_answered = False
+
+    async def relay(self, request_head: bytes, member: Streams) -> None:
+        """Send the request to a member, and pass on its response until either side closes the connection."""
+        answer, upstream = member
+        assert self.body is not None
+        upstream.write(request_head + self.body)
+        sending = asyncio.create_task(self._send_rest(upstream))
+        try:
+            with suppress(OSError):
+                while data := await answer.read(READ_BYTES):
+                    self.is_answered = True
+                    self._writer.write(data)
+                    await self._writer.drain()
+        finally:
             sending.cancel()
 
-
-async def _copy(source: asyncio.StreamReader, target: asyncio.StreamWriter) -> None:
-    """Copy data until either connection is closed, and then close the target."""
-    with closing(target), suppress(OSError):
-        while data := await source.read(_READ_BYTES):
-            target.write(data)
-            await target.drain()
-
-
-def _head(request: h11.Request, target: bytes, member: WebAddress) -> bytes:
-    """Rewrite the request headers so that the member sees a same-origin request, and disable keep-alive."""
-    lines = [b"%b %b HTTP/1.1" % (request.method, target)]
-    lines += [b"%b: %b" % (name, value) for name, value in request.headers if name not in _REPLACED]
-    own = f"host: {member.authority}\r\norigin: {member}\r\nconnection: close\r\n\r\n"
-    return b"\r\n".join([*lines, own.encode()])
+    async def _send_rest(self, upstream: asyncio.StreamWriter) -> None:
+        with closing(upstream), suppress(OSError):
+            while data := await self._reader.read(READ_BYTES):
+                body = self.body
+                self.body = body + data if body is not None and len(body) < READ_BYTES else None
+                upstream.write(data)
+                await upstream.drain()
 
 
-def _refusal(status: int, text: str) -> bytes:
-    """Build a plain-text HTTP error response. Closing the connection marks the end of the body."""
-    headers = "content-type: text/plain; charset=utf-8\r\nconnection: close"
+def _refusal(status: int, text: str, kind: str = "text/plain") -> bytes:
+    """Build an HTTP error response. Closing the connection marks the end of the body."""
+    headers = f"content-type: {kind}; charset=utf-8\r\nconnection: close"
     return f"HTTP/1.1 {status} \r\n{headers}\r\n\r\n{text}\n".encode()

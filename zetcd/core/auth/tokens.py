@@ -40,6 +40,7 @@ class SimpleToken(NamedTuple):
     issued_at: int
     #: The auth revision at which the password was checked.
     auth_revision: int
+    nonce: bytes
     #: The encoded fields that the signature covers, and the signature itself.
     signed: bytes
     mac: bytes
@@ -59,7 +60,7 @@ def read_token(text: str) -> SimpleToken | None:
     try:
         packed = urlsafe_b64decode(text + "=" * (-len(text) % 4))
         signed, mac = packed[:-_MAC_BYTES], packed[-_MAC_BYTES:]
-        version, issued_at, auth_revision, _ = _HEAD.unpack_from(signed)
+        version, issued_at, auth_revision, nonce = _HEAD.unpack_from(signed)
         user = signed[_HEAD.size :].decode()
     except (binascii.Error, struct.error, UnicodeDecodeError):
         return None
@@ -67,7 +68,7 @@ def read_token(text: str) -> SimpleToken | None:
     is_only_text = urlsafe_b64encode(packed).rstrip(b"=").decode() == text
     if version != _VERSION or not user or not is_only_text:
         return None
-    return SimpleToken(user, issued_at, auth_revision, signed, mac)
+    return SimpleToken(user, issued_at, auth_revision, nonce, signed, mac)
 
 
 def has_valid_signature(token: SimpleToken, key: bytes) -> bool:

@@ -194,6 +194,26 @@ class Authenticator:
             records = AuthTables(transaction)
             return self.refresh(records), records.user(name)
 
+    def renew(self, token: str, now: float) -> str:
+        """Return a token that every member accepts for as long as this gateway now accepts ``token``.
+
+        Return "" if the token is not valid here, or if using it does not extend its lifetime.
+        """
+        if not isinstance(self._tokens, SimpleTokens) or self._backend is None:
+            return ""
+        # The cache may be older than the signing key that is read below, so verify the token against the same records.
+        with self._backend.read() as transaction:
+            records = AuthTables(transaction)
+            state = self.refresh(records)
+            try:
+                proof = self._tokens.read(token, records) if state.is_enabled else None
+                if proof is None:
+                    return ""
+                self._cache_token(token, proof, now)
+            except InvalidAuthToken:
+                return ""
+        return self._tokens.renew(token, state)
+
     def issue(self, user: str, state: AuthState) -> str:
         """Issue a token for a user. ``state`` is the auth state against which the password was verified.
 

@@ -40,10 +40,26 @@ class SimpleTokens:
         return make_token(
             state.token_key,
             user,
-            issued_at=max(0, self._wall_seconds() + self.clock_offset),
+            issued_at=self._now(),
             auth_revision=state.revision,
             nonce=self._nonce(),
         )
+
+    def renew(self, text: str, state: AuthState) -> str:
+        """Return a copy of a valid token that is dated now. Whatever revokes the original also revokes the copy."""
+        token = read_token(text)
+        assert token is not None
+        return make_token(
+            state.token_key,
+            token.user,
+            issued_at=self._now(),
+            auth_revision=token.auth_revision,
+            # With the same nonce, a login yields one token a second at most, and cannot flood the gateways' caches.
+            nonce=token.nonce,
+        )
+
+    def _now(self) -> int:
+        return max(0, self._wall_seconds() + self.clock_offset)
 
     def read(self, text: str, records: AuthRecords) -> VerifiedToken | None:
         """Implement `Tokens.read`. A token becomes invalid when its user is deleted or the password is changed."""

@@ -42,6 +42,7 @@ from zetcd.telemetry.metrics import CONTENT_TYPE, exposition
 _PROBE_KEY: Final = b"health"
 _METRICS: Final = "/metrics"
 _VERDICT: Final = "/health/cluster"
+_TOKEN: Final = "/console/token"  # noqa: S105 - a path
 #: The only /readyz check that does not exist in etcd. It appears in the output only when it fails.
 _STANDBY: Final = "standby"
 
@@ -208,7 +209,9 @@ class Endpoints:
 
     def handle(self, requested: HttpRequest) -> None:
         request = requested.request
-        if is_console_file(request.path):
+        if request.path == _TOKEN and request.method == "GET":
+            self._http.respond(requested.token, self._renewed_token(request))
+        elif is_console_file(request.path):
             self._http.respond(requested.token, self._console.respond(request))
         elif request.method != "GET" and request.path not in _ANY_METHOD:
             self._http.respond(requested.token, _wrong_method())
@@ -230,6 +233,12 @@ class Endpoints:
             self._http.respond(requested.token, self._version())
         else:
             self._resume_probe(requested.token, self._probe(request), None)
+
+    def _renewed_token(self, request: Request) -> HttpResponse:
+        token = self._member.renew_token(request.header("authorization"))
+        if not token:
+            return text_error(403, "the token is not valid or cannot be renewed\n")
+        return HttpResponse(200, TEXT, token.encode(), (*NO_SNIFF, ("Cache-Control", "no-store")))
 
     def _process(self, requested: HttpRequest) -> ProcessInfo:
         return this_process(hides_addresses=self._member.hides_addresses(requested))

@@ -67,6 +67,10 @@ class ProbeTarget:
         """Return whether the sender of a request may not learn the cluster's addresses."""
         return hides_from_request(requested, self._options, self._service.identity, self._clock())
 
+    def renew_token(self, token: str) -> str:
+        """Return a fresh copy of a valid token, or "" if there is none."""
+        return self._service.identity.renew(token, self._clock())
+
     def read(self, request_id: int, request: RangeRequest, responder: Recipient) -> None:
         """Perform an internal read, which bypasses permission checks and is allowed even on a learner."""
         timeout = self._options.request_timeout_seconds

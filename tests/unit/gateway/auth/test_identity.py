@@ -53,6 +53,28 @@ def test_a_token_is_good_at_a_member_that_was_not_asked_for_it() -> None:
     assert stage.caller(token) == Caller("al", 5)
 
 
+def test_a_renewed_token_is_good_everywhere_until_it_is_idle_or_revoked() -> None:
+    stage = Stage()
+    token = stage.log_in()
+    for _ in range(2):
+        stage.pass_time(TTL - 1)
+        fresh = stage.identity.renew(token, stage.now)
+    assert stage.identity.renew(fresh, stage.now) == fresh
+    stage.identity = stage.gateway()
+    stage.identity.set_backend(stage.backend)
+    assert stage.identity.renew(token, stage.now) == ""
+    assert stage.caller(fresh) == Caller("al", 5)
+    stage.pass_time(TTL)
+    assert stage.identity.renew(fresh, stage.now) == ""
+    for revocation in ((state(6), User("al", since=6)), (state(7, bytes(32)),)):
+        token = stage.log_in()
+        assert stage.caller(token)
+        stage.change(*revocation)
+        assert stage.identity.renew(token, stage.now) == ""
+    for rubbish in ("", "x.1", "\xff"):
+        assert stage.identity.renew(rubbish, stage.now) == ""
+
+
 def test_a_member_that_is_behind_waits_for_what_a_token_rests_upon() -> None:
     stage = Stage()
     stage.change(state(8))
