@@ -37,7 +37,7 @@ from zetcd.gateway.routing.node_messages import NodeMessageHandler
 from zetcd.gateway.routing.request_queues import RequestQueues, ToApply, ToRaft
 from zetcd.gateway.routing.router import RequestRouter
 from zetcd.gateway.routing.timeouts import Timeouts
-from zetcd.gateway.top.traffic import CALL_BYTES, TrafficSampler
+from zetcd.gateway.top.traffic import CALL_BYTES, CHANGES, TrafficSampler
 from zetcd.gateway.transport.grpc.head import Head, is_own_client
 from zetcd.gateway.writes.write_check import WriteCheck
 from zetcd.health.serving import Obstacle, Requirement
@@ -109,9 +109,10 @@ class RequestPipeline:
             ZetcdError: the request was rejected and had no effect.
         """
         traffic = self.traffic
-        traffic.left -= pending.body_bytes + CALL_BYTES
-        if traffic.left < 0:
-            traffic.sample_call(pending)
+        countdown = traffic.changes if type(pending.request) in CHANGES else traffic.others
+        countdown.left -= pending.body_bytes + CALL_BYTES
+        if countdown.left < 0:
+            traffic.sample_call(pending, countdown)
         if pending.body_bytes > self._options.request_bytes_max:
             checks.check_size(pending.body_bytes, self._options.request_bytes_max)
         if not self.gate.is_clear:

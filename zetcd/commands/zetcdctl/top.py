@@ -31,9 +31,19 @@ from zetcd.messages.top import TopRequest, TopResponse
 _REFRESH_SECONDS: Final = 2.0
 #: The request timeout. It leaves time for authentication, and for the member to wait a few seconds for its peers.
 _TIMEOUT_SECONDS: Final = 15.0
-_COLUMNS: Final = ("CALLS", "CALLS/S", "RECEIVED", "SENT", "WATCHERS", "BACKLOG", "BEHIND")
+_COLUMNS: Final = (
+    "CALLS",
+    "CALLS/S",
+    "READS",
+    "WRITES",
+    "RECEIVED",
+    "SENT",
+    "WATCHERS",
+    "BACKLOG",
+    "BEHIND",
+)
 #: The number of screen lines reserved for everything other than the rows of the three tables.
-_OTHER_LINES: Final = 19
+_OTHER_LINES: Final = 21
 #: The flags to carry over to suggested commands. Passwords and tokens are never included.
 _REPEATED_FLAGS: Final = ("endpoints", "cacert", "cert", "key", "user")
 _TEXT_COLUMNS: Final = 96
@@ -46,8 +56,8 @@ _CLEAR: Final = "\x1b[H\x1b[2J"
 def top(cli: Cli, *, once: bool) -> None:
     """Show cluster load by user, client address and key prefix.
 
-    The output includes the number of calls, bytes and watchers across all members. If authentication is enabled, this
-    command requires administrator access.
+    The output includes the number of reads, writes, bytes and watchers across all members. If authentication is
+    enabled, this command requires administrator access.
 
     On a terminal, the table is refreshed until you press Ctrl-C.
     """
@@ -134,7 +144,11 @@ def top_text(found: Top, rows_max: int = ROWS_MAX + 1) -> str:
         notes.append(
             "Rows marked ~ are estimated from a sample. Rows with little traffic may be missing."
         )
-    advice: list[str] = []
+    if _is_partial(found.total):
+        notes.append(
+            "? stands for calls at members that run 0.12.0, which does not tell reads from writes."
+        )
+    advice = textwrap.wrap(found.writer, _TEXT_COLUMNS, break_on_hyphens=False)
     for step in filter(None, (found.load_advice, found.advice)):
         advice += textwrap.wrap(step.text, _TEXT_COLUMNS, break_on_hyphens=False)
         if step.command:
@@ -152,12 +166,25 @@ def _name(row: Row) -> str:
     return "(others)" if name is None else printable(name) or "(none)"
 
 
+def _is_partial(row: Row) -> bool:
+    return row.reads + row.writes < row.calls
+
+
+def _share(count: int, row: Row) -> str:
+    """Format a row's reads or writes, so that an incomplete count cannot be taken for the whole."""
+    if not _is_partial(row):
+        return f"{count:,}"
+    return f"{count:,}+?" if count else "?"
+
+
 def _cells(name: str, row: Row, seconds: int) -> tuple[str, ...]:
     rate = row.calls / seconds
     return (
         name,
         f"{'~' * row.is_estimated}{row.calls:,}",
         f"{rate:,.{int(rate < 10)}f}",
+        _share(row.reads, row),
+        _share(row.writes, row),
         binary_size_text(row.received_bytes),
         binary_size_text(row.sent_bytes),
         f"{row.watchers:,}",

@@ -190,8 +190,8 @@ class NativeReplies:
         frame = pack_frame(_RES, pending.request_id, body)
         self.frames.append((routing_id, frame))
         size, traffic = len(frame), self._traffic
-        traffic.left -= size
-        if traffic.left < 0:
+        traffic.others.left -= size
+        if traffic.others.left < 0:
             traffic.sample_response(pending, size)
         if size >= _COUNTED_BYTES_MIN:
             self._count(cast(Session, pending.owner), size)

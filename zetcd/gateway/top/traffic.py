@@ -5,6 +5,8 @@ for the calls that were skipped. Sampling intervals are randomized so that no ca
 They are measured in bytes, so large requests and responses are sampled more often. At the start of each period every
 call is sampled, and the interval then grows as samples accumulate. This keeps the sample count bounded regardless of
 the number of calls, clients and keys.
+
+Writes have a countdown of their own, so that a flood of reads does not hide them.
 """
 
 from __future__ import annotations
@@ -14,13 +16,15 @@ import random
 from collections import deque
 from typing import Final
 
-from zetcd.api.calls import CALLS, RateLimitScope, kinds_with
+from zetcd.api.calls import CALLS, RateLimitScope, Route, kinds_with
+from zetcd.core.mvcc.validation import is_read_only
 from zetcd.gateway.admission.checks import PUT_COST_BYTES
 from zetcd.gateway.auth.failure_log import FailureLog
 from zetcd.gateway.pending import Credentials, Pending
 from zetcd.health.top.flows import Source, add, prefix_of
 from zetcd.health.top.write_history import WriteHistory
 from zetcd.messages.base import Message
+from zetcd.messages.cluster import AlarmAction, AlarmRequest
 from zetcd.messages.kv import PutRequest, PutTTLRequest, RangeRequest, TxnRequest
 from zetcd.messages.top import TopRequest, Usage, WriteSpan
 
@@ -36,22 +40,44 @@ _DISTANCES: Final = (0, 8, 64, 256, 512)
 #: After the last value in `_DISTANCES`, the interval doubles each time this many samples have been taken.
 _DOUBLING_SAMPLES: Final = 128
 _KEY_OF: Final = {kind: CALLS[kind].key_of for kind in kinds_with(RateLimitScope.KEYS)}
+#: The kinds of request that can ask for a change.
+CHANGES: Final = kinds_with(Route.LOG) | kinds_with(Route.MEMBER_CHANGE)
 
 
-class TrafficSampler:
-    """Samples a gateway's traffic over the last minute.
+class Countdown:
+    """Decides which calls are sampled."""
 
-    For speed, the hottest code paths decrement ``left`` directly instead of calling `sent`.
-    """
-
-    def __init__(self, clients: FailureLog) -> None:
-        """Initialize with no samples. ``clients`` is used to look up client addresses and map tokens to users."""
-        self._clients = clients
+    def __init__(self) -> None:
         self._random = random.Random(0)  # noqa: S311 - the order of calls is random enough
         #: Bytes remaining until the next sample.
         self.left = 0
         self._distance = 0
         self._samples_count = 0
+
+    def weight(self, size: int) -> float:
+        """Return the number of same-sized calls that a sample represents, and restart the countdown."""
+        weight = -1 / math.expm1(-size / self._distance) if self._distance else 1.0
+        self._samples_count += 1
+        self._distance = _distance_after(self._samples_count) * CALL_BYTES
+        self.left = int(self._random.expovariate(1.0) * self._distance)
+        return weight
+
+    def start_period(self) -> None:
+        self.left = self._distance = self._samples_count = 0
+
+
+class TrafficSampler:
+    """Samples a gateway's traffic over the last minute.
+
+    For speed, the hottest code paths decrement a countdown directly instead of calling `sent`.
+    """
+
+    def __init__(self, clients: FailureLog) -> None:
+        """Initialize with no samples. ``clients`` is used to look up client addresses and map tokens to users."""
+        self._clients = clients
+        #: The countdowns for requests in `CHANGES`, and for all other requests, responses and events.
+        self.changes = Countdown()
+        self.others = Countdown()
         #: New samples, as (token, user, address, prefix, usage) tuples. Tokens are resolved to users later, because a
         #: new token is not verified until after its call has been sampled.
         self._fresh: list[tuple[str, str, str, bytes, Usage]] = []
@@ -66,25 +92,30 @@ class TrafficSampler:
 
     def sent(self, pending: Pending, size: int) -> None:
         """Account for the bytes sent in a response."""
-        self.left -= size
-        if self.left < 0:
+        self.others.left -= size
+        if self.others.left < 0:
             self.sample_response(pending, size)
 
     def record_watch_create(self, call: int, shown: Credentials, key: bytes) -> None:
         """Count a watch create request as one call."""
-        self.left -= CALL_BYTES
-        if self.left < 0:
-            weight = self._weight(CALL_BYTES)
-            usage, address = Usage(weight, is_estimated=weight > 1), self.address_of(call, shown)
+        self.others.left -= CALL_BYTES
+        if self.others.left < 0:
+            weight = self.others.weight(CALL_BYTES)
+            usage = Usage(weight, is_estimated=weight > 1, reads=weight)
+            address = self.address_of(call, shown)
             self._fresh.append((shown.token, shown.common_name, address, prefix_of(key), usage))
 
-    def sample_call(self, pending: Pending) -> None:
+    def sample_call(self, pending: Pending, countdown: Countdown) -> None:
         """Sample the call that exhausted the countdown."""
         size = pending.body_bytes
-        weight = self._weight(size + CALL_BYTES)
+        weight = countdown.weight(size + CALL_BYTES)
         # Skip range requests of size 0. The gateway generates these itself for its second pass over a large range.
         if size or type(pending.request) not in (RangeRequest, TxnRequest):
-            self._add_sample(pending, Usage(weight, weight * size, is_estimated=weight > 1))
+            writes = weight if _is_write(pending.request) else 0.0
+            usage = Usage(
+                weight, weight * size, is_estimated=weight > 1, writes=writes, reads=weight - writes
+            )
+            self._add_sample(pending, usage)
         key = _put_key(pending.request)
         if key:
             address = self.address_of(pending.request_id, pending.credentials)
@@ -94,14 +125,14 @@ class TrafficSampler:
 
     def sample_response(self, pending: Pending, size: int) -> None:
         """Sample the response that exhausted the countdown."""
-        weight = self._weight(size)
+        weight = self.others.weight(size)
         self._add_sample(pending, Usage(sent_bytes=weight * size, is_estimated=weight > 1))
 
     def sample_events(
         self, call: int, credentials: Credentials, user: str, key: bytes, size: int
     ) -> None:
         """Sample the watch response that exhausted the countdown."""
-        weight = self._weight(size)
+        weight = self.others.weight(size)
         usage = Usage(sent_bytes=weight * size, is_estimated=weight > 1)
         self._fresh.append(("", user, self.address_of(call, credentials), prefix_of(key), usage))
 
@@ -115,14 +146,6 @@ class TrafficSampler:
             address = self.address_of(pending.request_id, shown)
             prefix = prefix_of(_key_of(pending.request))
             self._fresh.append((shown.token, shown.common_name, address, prefix, usage))
-
-    def _weight(self, size: int) -> float:
-        """Return the number of same-sized calls that a sample represents, and restart the countdown."""
-        weight = -1 / math.expm1(-size / self._distance) if self._distance else 1.0
-        self._samples_count += 1
-        self._distance = _distance_after(self._samples_count) * CALL_BYTES
-        self.left = int(self._random.expovariate(1.0) * self._distance)
-        return weight
 
     def advance(self, now: float, *, has_users: bool) -> None:
         """Add the new samples to the current period, and start a new period if one is due."""
@@ -139,7 +162,8 @@ class TrafficSampler:
             self._history.record(self._written, _PERIOD_SECONDS, now)
             self._written = {}
             periods.append((now, {}))
-            self.left = self._distance = self._samples_count = 0
+            self.changes.start_period()
+            self.others.start_period()
         while periods[0][0] < now - _RETENTION_SECONDS:
             periods.popleft()
 
@@ -164,6 +188,15 @@ def _distance_after(samples_count: int) -> int:
         return _DISTANCES[step]
     further = samples_count - _STEP_SAMPLES * len(_DISTANCES)
     return _DISTANCES[-1] << further // _DOUBLING_SAMPLES
+
+
+def _is_write(request: Message) -> bool:
+    """Return whether a request asks for a change, whether or not it will make one."""
+    if isinstance(request, TxnRequest):
+        return not is_read_only(request)
+    if isinstance(request, AlarmRequest):
+        return request.action != AlarmAction.GET
+    return type(request) in CHANGES
 
 
 def _key_of(request: Message) -> bytes:

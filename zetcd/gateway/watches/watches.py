@@ -458,8 +458,8 @@ class Watches:
             if watcher is None:
                 session.send(stream, body, encoded)
                 continue
-            traffic.left -= length
-            if traffic.left < 0:
+            traffic.others.left -= length
+            if traffic.others.left < 0:
                 user, key = watcher.caller.user, watcher.request.key
                 traffic.sample_events(session.call, session.credentials, user, key, length)
             if body.canceled:

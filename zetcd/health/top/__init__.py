@@ -7,8 +7,16 @@ from typing import Final, TypeVar
 
 import msgspec
 
-from zetcd.health.top.advice import advice_for, growth_advice
-from zetcd.health.top.flows import add, add_usage, load_of, parent_of, sum_by_key, total_of
+from zetcd.health.top.advice import advice_for, growth_advice, writer_text
+from zetcd.health.top.flows import (
+    add,
+    add_usage,
+    load_of,
+    parent_of,
+    sum_by_key,
+    top_writers,
+    total_of,
+)
 from zetcd.health.verdict import Step
 from zetcd.messages.limits import Limit
 from zetcd.messages.request_text import printable
@@ -18,7 +26,9 @@ K = TypeVar("K", bound=str | bytes)
 
 #: Maximum number of rows in a table, excluding the final row that aggregates the rest.
 ROWS_MAX: Final = 10
-#: A prefix that accounts for less than this fraction of the load is merged into its parent.
+#: This many rows of a table go to those with the most writes, however low their load is.
+_WRITER_ROWS: Final = 3
+#: A prefix that accounts for less than this fraction of the load, and of the writes, is merged into its parent.
 _PREFIX_SHARE_MIN: Final = 0.03
 
 
@@ -37,6 +47,9 @@ class Row(msgspec.Struct, frozen=True, kw_only=True):
     backlog_bytes: int
     revisions_behind: int
     is_estimated: bool
+    #: These add up to ``calls``, except for the calls at members that run 0.12.0.
+    reads: int = 0
+    writes: int = 0
 
 
 class MissingMember(msgspec.Struct, frozen=True):
@@ -67,6 +80,8 @@ class Top(msgspec.Struct, frozen=True, kw_only=True):
     #: A suggested limit for the heaviest client. Set only if `advice` concerns a store that is filling up but is not
     #: full yet.
     load_advice: Step | None = None
+    #: A sentence about the client that makes the most writes. It is empty if no write was counted.
+    writer: str = ""
 
 
 def from_json(text: str) -> Top:
@@ -104,6 +119,7 @@ def top_of(
         prefixes=tuple(_row(usage, prefix=name) for name, usage in _top_rows(_by_prefix(flows))),
         advice=advice,
         load_advice=load_advice,
+        writer=writer_text(flows, seconds),
     )
 
 
@@ -123,34 +139,44 @@ def _missing(member: MemberTraffic) -> Iterator[MissingMember]:
 def _by_prefix(flows: Sequence[Flow]) -> dict[bytes | None, Usage]:
     """Group usage by prefix. Rows do not overlap: each key counts toward the longest prefix that has a row."""
     table = sum_by_key((each.prefix, each.usage) for each in flows)
-    light = _PREFIX_SHARE_MIN * load_of(total_of(flows))
+    total = total_of(flows)
+    light, few_writes = _PREFIX_SHARE_MIN * load_of(total), _PREFIX_SHARE_MIN * total.writes
     for length in range(max(map(len, table), default=0), 0, -1):
         for prefix in [each for each in table if len(each) == length]:
             usage, parent = table[prefix], parent_of(prefix)
-            if parent and load_of(usage) < light and not usage.revisions_behind:
+            is_light = load_of(usage) < light and usage.writes <= few_writes
+            if parent and is_light and not usage.revisions_behind:
                 add(table, parent, table.pop(prefix))
     return dict(table.items())
 
 
 def _top_rows(table: dict[K | None, Usage]) -> list[tuple[K | None, Usage]]:
-    """Return the rows with the highest load, followed by a row that aggregates the rest."""
+    """Return the rows with the highest load or the most writes, followed by a row that aggregates the rest."""
     named = [row for row in table.items() if row[0] is not None]
     named.sort(key=lambda row: (-load_of(row[1]), row[0]))
+    writers = top_writers(dict(named), _WRITER_ROWS)
+    shown = [*writers, *(name for name, _ in named if name not in writers)][:ROWS_MAX]
     others = table.get(None, Usage())
-    for _, usage in named[ROWS_MAX:]:
-        others = add_usage(others, usage)
-    rows = named[:ROWS_MAX]
+    for name, usage in named:
+        if name not in shown:
+            others = add_usage(others, usage)
+    rows = [row for row in named if row[0] in shown]
     return rows if others == Usage() else [*rows, (None, others)]
 
 
 def _row(
     usage: Usage, user: str | None = None, address: str | None = None, prefix: bytes | None = None
 ) -> Row:
+    # Round the running sums, so that the parts add up.
+    writes = round(usage.writes)
+    counted = round(usage.writes + usage.reads)
     return Row(
         user=user,
         address=address,
         prefix=prefix,
-        calls=round(usage.calls),
+        calls=counted + round(usage.calls - usage.writes - usage.reads),
+        reads=counted - writes,
+        writes=writes,
         received_bytes=round(usage.received_bytes),
         sent_bytes=round(usage.sent_bytes),
         watchers=round(usage.watchers),

@@ -109,6 +109,21 @@ def growth_advice(
     return _limit_advice(text + _side_effect(place, own, flows), place, numbers, limits)
 
 
+def writer_text(flows: Sequence[Flow], seconds: int) -> str:
+    """Describe the client that makes the most writes, or return "" if no write was counted."""
+    writes = [replace(each, usage=Usage(each.usage.writes)) for each in flows if each.usage.writes]
+    own = _heaviest_client(writes)
+    if not own:
+        return ""
+    total = total_of(flows)
+    is_partial = round(total.calls - total.reads - total.writes) > 0
+    return (
+        f"The most writes{' that were counted' * is_partial} come from {_describe_client(own[0])}"
+        f"{_below(_main_prefix(own))}: {100 * _load(own) / total.writes:.0f} % of them, with "
+        f"{_per_second(_load(own), seconds)} per second."
+    )
+
+
 def _until(age_seconds: float) -> str:
     minutes = int(age_seconds // 60)
     if not minutes:
@@ -288,9 +303,14 @@ def _below(prefix: bytes) -> str:
 
 
 def _rates(usage: Usage, seconds: int) -> str:
-    calls = usage.calls / seconds
+    kind = "reads" if usage.reads == usage.calls else "calls"
     watchers = f" and {usage.watchers:,.0f} watchers" if usage.watchers >= _WATCHERS_MIN else ""
-    return f"{calls:,.{int(calls < 10)}f} calls per second{watchers}"
+    return f"{_per_second(usage.calls, seconds)} {kind} per second{watchers}"
+
+
+def _per_second(count: float, seconds: int) -> str:
+    rate = count / seconds
+    return f"{rate:,.{(rate < 10) + (0 < rate < 0.1)}f}"
 
 
 def _address(flow: Flow) -> str:

@@ -63,6 +63,8 @@ def add_usage(one: Usage, other: Usage) -> Usage:
         backlog_bytes=one.backlog_bytes + other.backlog_bytes,
         revisions_behind=max(one.revisions_behind, other.revisions_behind),
         is_estimated=one.is_estimated or other.is_estimated,
+        writes=one.writes + other.writes,
+        reads=one.reads + other.reads,
     )
 
 
@@ -85,15 +87,22 @@ def total_of(flows: Iterable[Flow]) -> Usage:
     return sum_by_key((0, each.usage) for each in flows).get(0, Usage())
 
 
+def top_writers(table: dict[K, Usage], count: int) -> list[K]:
+    """Return up to ``count`` keys that have writes, those with the most first."""
+    writers = [key for key, usage in table.items() if usage.writes]
+    return nlargest(count, writers, key=lambda each: table[each].writes)
+
+
 def merge_flows(table: dict[Source, Usage], flows_max: int) -> dict[Source, Usage]:
     """Merge flows until at most ``flows_max`` remain, without changing the totals.
 
-    The heaviest flows are left unchanged. The others are generalized by dropping one prefix level at a time, then the
-    address, and finally the user. As a result, a client that spreads its load over many prefixes shows up as a single
-    heavy flow.
+    The heaviest flows, and those with the most writes, are left unchanged. The others are generalized by dropping one
+    prefix level at a time, then the address, and finally the user. As a result, a client that spreads its load over
+    many prefixes shows up as a single heavy flow.
     """
     while len(table) > flows_max:
         kept = set(nlargest(flows_max // 2, table, key=lambda each: load_of(table[each])))
+        kept.update(top_writers(table, flows_max // 8))
         light = [each for each in table if each not in kept]
         depth = max(map(_depth, light))
         table = sum_by_key(

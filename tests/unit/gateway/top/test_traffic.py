@@ -52,6 +52,17 @@ def test_a_quiet_gateway_counts_each_call_by_user_and_prefix_for_a_minute():
     assert report(stage).flows == ()
 
 
+def test_a_flood_of_reads_hides_no_write():
+    stage = EtcdStage()
+    for _ in range(600):
+        stage.call("/etcdserverpb.KV/Range", pb.RangeRequest(key=b"read/1"), pb.RangeResponse)
+    for _ in range(5):
+        stage.call("/etcdserverpb.KV/Put", pb.PutRequest(key=b"written/1"), pb.PutResponse)
+    flows = {each.prefix: each.usage for each in report(stage).flows}
+    assert (flows[b"read/"].is_estimated, flows[b"read/"].writes) == (True, 0)
+    assert (flows[b"written/"].writes, flows[b"written/"].reads) == (5, 0)
+
+
 def test_the_first_put_is_found_beyond_the_recursion_limit():
     """Python 3.13 can decode a request nested this deeply, and sampling happens before the depth check."""
     request = PutRequest(b"first")
@@ -76,9 +87,9 @@ def test_a_flood_is_estimated_from_few_samples_and_rare_large_requests_are_seen(
     for second in range(60):
         traffic.advance(second, has_users=False)
         for pending in [small] * 3_000 + [large]:
-            traffic.left -= pending.body_bytes + CALL_BYTES
-            if traffic.left < 0:
-                traffic.sample_call(pending)
+            traffic.changes.left -= pending.body_bytes + CALL_BYTES
+            if traffic.changes.left < 0:
+                traffic.sample_call(pending, traffic.changes)
                 samples += 1
     traffic.advance(60, has_users=False)
     found = sum_by_key(
