@@ -7,11 +7,14 @@ as large as a slice, so a slice stays within loaded pages if the window that it 
        ├───────▼──────────┼──────────────────┤ · · ·
              loaded             loaded         not yet
 
+Reading twice doubles a task's CPU time, so the thread reads nothing while the whole file is cached.
+
 Invariant: only speed depends on the thread. If it fails, the task reads the pages itself, and reports any damage.
 """
 
 from __future__ import annotations
 
+import time
 from collections import deque
 from collections.abc import Callable
 from concurrent.futures import Future, wait
@@ -32,6 +35,8 @@ _WINDOW_ROWS: Final = 2_000
 #: The size of one read transaction. It is small because the writer cannot reuse pages while a transaction is open.
 _STEP_ROWS: Final = 100
 _STEP_BYTES: Final = 256 * 1024
+#: How often the thread checks whether the whole file is cached.
+_CHECK_SECONDS: Final = 0.5
 
 
 class Position(NamedTuple):
@@ -92,31 +97,48 @@ class _Loader:
         #: The ends of the loaded windows that lie ahead.
         self._ends: deque[Position] = deque()
         #: The window that is being loaded, and the end of the task when that began.
-        self._job: tuple[Future[Position], Position] | None = None
+        self._job: tuple[Future[Position | None], Position] | None = None
+        self._is_all_cached = False
+        self._check_at = 0.0
         self._is_closed = False
 
     def is_loaded(self, position: Position, stop: Position) -> bool:
         """Return whether a slice from ``position`` can run. If not, start loading, and expect to be asked again."""
-        ends = self._ends
+        ends, now = self._ends, time.monotonic()
         if self._job is not None:
             job, job_stop = self._job
             if not job.done():
                 return False
             self._job = None
-            ends.append(job.result() if job.exception() is None else job_stop)
+            end = job.result() if job.exception() is None else job_stop
+            self._is_all_cached = end is None
+            if end is None:
+                # Count from now, so that a slice runs even if the loop was slow to ask again.
+                self._check_at = now + _CHECK_SECONDS
+                ends.clear()
+            else:
+                ends.append(end)
         if position < self._position:
             ends.clear()
         self._position = position
+        if self._is_all_cached and now < self._check_at:
+            return True
         while ends and ends[0] <= position and ends[0] < stop:
             ends.popleft()
         if len(ends) >= 2 or (ends and ends[-1] >= stop):
             return True
-        load = partial(self._load, ends[-1] if ends else position, stop)
+        checks = now >= self._check_at
+        if checks:
+            self._check_at = now + _CHECK_SECONDS
+        load = partial(self._load, ends[-1] if ends else position, stop, checks=checks)
         self._backend.end_scan()
         self._job = in_background(load), stop
         return False
 
-    def _load(self, at: Position, stop: Position) -> Position:
+    def _load(self, at: Position, stop: Position, *, checks: bool) -> Position | None:
+        """Load a window and return its end, or return None if a check finds the whole file cached."""
+        if checks and self._reader.read_ahead.is_all_cached():
+            return None
         rows = size = 0
         try:
             while (

@@ -22,6 +22,8 @@ _SCAN_BYTES_MIN: Final = 64 * 1024
 
 _madvise: Final = ctypes.CDLL(None).madvise
 _madvise.argtypes = (ctypes.c_void_p, ctypes.c_size_t, ctypes.c_int)
+_mincore: Final = ctypes.CDLL(None).mincore
+_mincore.argtypes = (ctypes.c_void_p, ctypes.c_size_t, ctypes.c_void_p)
 
 
 class ReadAhead:
@@ -30,6 +32,7 @@ class ReadAhead:
     def __init__(self, descriptor: int) -> None:
         """Find the memory map for ``descriptor``. If the file is not mapped, this object has no effect."""
         self.is_on = False
+        self._descriptor = descriptor
         self._rows_count = self._bytes = 0
         self._maps: list[tuple[int, int]] = []
         with suppress(OSError):
@@ -38,6 +41,15 @@ class ReadAhead:
                 if line.endswith(b" " + path):
                     start, end = (int(each, 16) for each in line.split()[0].split(b"-"))
                     self._maps.append((start, end - start))
+
+    def is_all_cached(self) -> bool:
+        """Return whether every page of the file is in memory. This takes milliseconds for each gigabyte."""
+        size = os.fstat(self._descriptor).st_size
+        if not self._maps or size > self._maps[0][1]:
+            return False
+        flags = ctypes.create_string_buffer(-(-size // mmap.PAGESIZE))
+        failed: int = _mincore(self._maps[0][0], size, flags)
+        return not failed and 0 not in flags.raw
 
     def reset(self) -> None:
         """Disable read-ahead at the start of a new transaction."""

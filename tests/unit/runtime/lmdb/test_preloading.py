@@ -5,6 +5,7 @@ import random
 import resource
 import shutil
 from contextlib import closing
+from pathlib import Path
 
 import lmdb
 import pytest
@@ -82,6 +83,21 @@ def test_a_task_finds_its_pages_loaded(filled, tmp_path, task):
             results.append(contents(store))
     assert results[0] == results[1]
     assert blocks[1] <= blocks[0] / 4
+
+
+def bytes_read(whose):
+    return int(Path("/proc", whose, "io").read_text().split()[1])
+
+
+@pytest.mark.parametrize("task", [defragment, compact, scan])
+def test_a_cached_store_is_not_read_twice(filled, tmp_path, task):
+    with uncached(filled, tmp_path / "db") as store:
+        (tmp_path / "db" / TABLES_NAME).read_bytes()
+        applier = Machine(store).applier
+        process, own = bytes_read("self"), bytes_read("thread-self")
+        task(store, applier)
+        process, own = bytes_read("self") - process, bytes_read("thread-self") - own
+    assert process <= 1.1 * own
 
 
 def test_damage_is_left_for_the_task_to_report(filled, tmp_path):
