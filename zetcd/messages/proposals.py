@@ -357,6 +357,8 @@ class TransferObstacle(IntEnum):
     UNFIT = 2
     #: The member answers, but has not synced the latest entries in time.
     NOT_SYNCED = 3
+    #: The member has passed the test, but it or a majority has not synced the remaining entries in time.
+    TOO_SLOW = 4
 
 
 class TransferRefused(Message, frozen=True, tag=397):

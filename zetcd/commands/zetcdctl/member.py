@@ -21,6 +21,8 @@ from zetcd.messages.cluster import Member
 
 #: A hexadecimal number with at least this many digits is assumed to be a member id, so the member list is not fetched.
 _ID_DIGITS_MIN: Final = 13
+#: The default timeout of `move-leader`, which takes up to six syncs.
+_MOVE_SECONDS: Final = 30.0
 
 
 @click.group("member", cls=CtlGroup, short_help="Membership related commands")
@@ -223,6 +225,7 @@ def move_leader(cli: Cli, arguments: tuple[str, ...]) -> None:
     """Transfer leadership to another member.
 
     MEMBER is the name or ID of the new leader. The endpoints must include the current leader.
+    --command-timeout defaults to 30 seconds.
     """
     cli.check()
     if len(arguments) != 1:
@@ -241,7 +244,8 @@ def move_leader(cli: Cli, arguments: tuple[str, ...]) -> None:
                 failure = failure or error
                 continue
             if leader_id and leader_id == client.member_id:
-                client.move_leader(target_id)
+                is_given = "command_timeout" in cli.given
+                client.move_leader(target_id, timeout=None if is_given else _MOVE_SECONDS)
                 cli.show(LeaderMoved(leader_id, target_id))
                 return
     if failure:

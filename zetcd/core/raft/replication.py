@@ -10,7 +10,7 @@ from typing import TYPE_CHECKING, Final
 
 from msgspec.structs import replace
 
-from zetcd.core.raft import old_logs, priority, quorum, read_only, recovery
+from zetcd.core.raft import heartbeat, old_logs, priority, quorum, read_only, recovery
 from zetcd.core.raft.log_tail import entries_bytes, limit_bytes
 from zetcd.core.raft.progress import ProgressState
 from zetcd.core.raft.status import UnackedAppend
@@ -408,6 +408,9 @@ def send_timeout_now_if_ready(r: Raft) -> None:
     """
     progress = r.progress.get(r.transferee)
     if progress is not None and progress.match_index == r.log.last_index == r.log.committed:
+        if progress.sent_commit < r.log.committed:
+            # Otherwise the target could not apply the last entries until it has won, and would seem to have stalled.
+            heartbeat.send_heartbeat(r, r.transferee)
         r.transfer.told_at = r.fitness.now
         is_chosen = r.preference.is_transferee_chosen
         r.messages.append(TimeoutNow(r.node_id, r.transferee, r.term, is_chosen=is_chosen))

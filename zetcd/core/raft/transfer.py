@@ -8,7 +8,7 @@ Under load, a transfer spans up to three syncs before the leader hears of the el
 
 Giving up before `TimeoutNow` harms nothing. Giving up after it does, because the leader appends again, and the target
 then deposes it with a log that is too short to win. A leader that can stay therefore sends `TimeoutNow` only in the
-first half of its wait, which leaves the vote as much time as the entries took.
+first half of its wait. A requested transfer then waits anew, because its target has just shown that it can sync.
 """
 
 from __future__ import annotations
@@ -39,7 +39,7 @@ class Cause(IntEnum):
 class Vetting:
     """The test of a requested transfer's target (`vetting`)."""
 
-    __slots__ = ("began_at", "index", "starts_at", "target")
+    __slots__ = ("began_at", "index", "starts_at", "target", "transfer")
 
     def __init__(self, target: NodeID, index: Index, began_at: Ticks) -> None:
         self.target = target
@@ -48,6 +48,8 @@ class Vetting:
         self.began_at = began_at
         #: The tick at which the transfer starts at the latest, or None until the target has passed.
         self.starts_at: Ticks | None = None
+        #: The transfer that the test has led to, or None if it has not started.
+        self.transfer: Transfer | None = None
 
 
 class Transfer:
@@ -76,10 +78,11 @@ def is_overdue(r: Raft, *, is_unfit: bool) -> bool:
     limit = TIMEOUTS_MAX * timeout if own.is_planned else timeout
     # A preferred member that already has every entry is waiting for slower disks than its own, and will vote quickly.
     is_target_slow = r.progress[r.transferee].match_index < r.log.last_index
-    if own.told_at is None and (
-        own.cause is Cause.REQUEST or (own.cause is Cause.PRIORITY and is_target_slow)
-    ):
-        limit //= 2
+    if own.told_at is None:
+        if own.cause is Cause.REQUEST or (own.cause is Cause.PRIORITY and is_target_slow):
+            limit //= 2
+    elif own.cause is Cause.REQUEST:
+        limit += min(own.told_at - own.started_at, limit)
     return elapsed >= limit or (elapsed >= timeout and (is_unfit or not _awaits_disks(r)))
 
 

@@ -20,6 +20,7 @@ if TYPE_CHECKING:
     from zetcd.common.scalars import NodeID
     from zetcd.core.raft.progress import Progress
     from zetcd.core.raft.raft import Raft
+    from zetcd.core.raft.transfer import Transfer
 
 
 def begin(r: Raft, target: NodeID) -> None:
@@ -27,12 +28,16 @@ def begin(r: Raft, target: NodeID) -> None:
     progress = r.progress.get(target)
     if progress is None:
         election.request_transfer(r, target)
-    elif target != r.transferee and (r.vetting is None or r.vetting.target != target):
+    elif target != r.transferee and (
+        r.vetting is None or r.vetting.target != target or r.vetting.transfer is not None
+    ):
         r.vetting = Vetting(target, max(progress.match_index + 1, r.log.committed), r.fitness.now)
 
 
 def advance(r: Raft, own: Vetting) -> TransferRefused | None:
     """Start the transfer once its target has passed the test. Return the refusal if it has failed."""
+    if own.transfer is not None:
+        return _outcome(r, own.target, own.transfer)
     progress = r.progress.get(own.target)
     if progress is None or progress.is_learner:
         r.vetting = None
@@ -43,7 +48,9 @@ def advance(r: Raft, own: Vetting) -> TransferRefused | None:
         r.vetting = None
         return TransferRefused(own.target, obstacle)
     if r.transferee:
-        # Nothing may be appended until the other transfer has ended.
+        # Nothing may be appended until the other transfer has ended, and the target is not to blame for that time.
+        if r.log.last_index < own.index:
+            own.began_at = r.fitness.now
         return None
     if r.log.last_index < own.index:
         proposal.append_entries(r, ((EntryType.NORMAL, b""),))
@@ -53,8 +60,18 @@ def advance(r: Raft, own: Vetting) -> TransferRefused | None:
             # A busy target has just begun its next sync, so a transfer that started now would wait for two whole ones.
             own.starts_at = now + min(now - own.began_at, 3 * r.options.election_ticks // 4)
         if now >= own.starts_at or progress.match_index == r.log.last_index:
-            r.vetting = None
             election.request_transfer(r, own.target)
+            own.transfer = r.transfer
+    return None
+
+
+def _outcome(r: Raft, target: NodeID, transfer: Transfer) -> TransferRefused | None:
+    """Return a refusal if the leader has given up before `TimeoutNow`. After that, the target may still win."""
+    if r.transferee == target:
+        return None
+    r.vetting = None
+    if r.transfer is transfer and transfer.told_at is None:
+        return TransferRefused(target, TransferObstacle.TOO_SLOW)
     return None
 
 

@@ -68,11 +68,14 @@ _THROTTLE_SHARE: Final = 0.1
 _THROTTLE_SECONDS_MAX: Final = 60.0
 #: The timeout to assume when a client does not send a deadline, since it may still enforce one locally.
 _USUAL_TIMEOUT_SECONDS: Final = 5.0
+#: The election timeouts that MoveLeader gets on top of the request timeout, to test the target and let it catch up.
+_MOVE_TIMEOUTS: Final = 6
 _OBSTACLES: Final = {
     TransferObstacle.NOT_VOTER: "is no longer a voting member",
     TransferObstacle.SILENT: "does not answer the leader",
     TransferObstacle.UNFIT: "reports a current or recent stall of its disk or store, or incomplete data",
-    TransferObstacle.NOT_SYNCED: "has not synced the latest entries, so its disk has stalled or it is far behind",
+    TransferObstacle.NOT_SYNCED: "has not synced the latest entries, so its disk is too slow or it is far behind",
+    TransferObstacle.TOO_SLOW: "did not catch up in time, probably because its disk or most disks are too slow",
 }
 
 
@@ -208,6 +211,8 @@ class Maintenance:
             # The target is already the leader. etcd also reports success in this case.
             self._replies.respond(pending, MoveLeaderResponse(ResponseHeader(0, info.term)))
             return None
+        latest = pending.deadline + _MOVE_TIMEOUTS * self._options.election_timeout_seconds
+        pending.deadline = max(pending.deadline, min(latest, pending.client_deadline or latest))
         self._leader_transfers.append(pending)
         return TransferLeader(target)
 

@@ -41,7 +41,7 @@ def wait_of(cause, synced_at, *, dies_at=NEVER, campaigns=True, is_fit=True, oth
     ("cause", "synced_at", "trouble", "expected"),
     [
         (Cause.REQUEST, 0, {}, (30, True, 1)),
-        (Cause.REQUEST, 14, {}, (30, True, 1)),
+        (Cause.REQUEST, 14, {}, (44, True, 1)),
         (Cause.REQUEST, 15, {}, (15, False, 1)),
         (Cause.STOP, 25, {}, (30, True, 1)),
         (Cause.FITNESS, 9, {}, (10, True, 1)),
@@ -71,3 +71,16 @@ def test_a_preferred_member_with_a_fast_disk_waits_a_whole_timeout_for_the_other
         node.tick()
     acknowledge(node, 2, 2)
     assert of_type(persist(node), TimeoutNow)
+
+
+def test_the_target_learns_of_the_last_commit_before_it_campaigns():
+    node = leader_of()
+    acknowledge(node, 1, 2, 3)
+    node.propose([(NORMAL, b"x")])
+    node.transfer_leader(3)
+    persist(node)
+    acknowledge(node, 2, 3, 2)
+    *before, last = [
+        each for each in node.ready().messages if type(each) in (Heartbeat, TimeoutNow)
+    ]
+    assert (type(last), [(each.to, each.commit) for each in before]) == (TimeoutNow, [(3, 2)])

@@ -71,6 +71,47 @@ def test_a_target_must_also_have_the_committed_entries():
     assert [each.to for each in of_type(node.ready().messages, TimeoutNow)] == [3]
 
 
+def refusals_until_idle(node, *, synced=()):
+    """Return the refusals that the leader reports until its transfer has ended, while every member answers."""
+    refusals = []
+    while True:
+        acknowledge(node, node.status().last_index, *synced)
+        ready = node.ready()
+        absorb(node, ready)
+        refusals += filter(None, [ready.refused_transfer])
+        if not node.is_transferring:
+            return refusals
+        for peer in (2, 3):
+            node.step(HeartbeatResp(peer, 1, node.term))
+        node.tick()
+
+
+@pytest.mark.parametrize(
+    ("synced", "refusals"), [((2,), [TransferRefused(3, TransferObstacle.TOO_SLOW)]), ((2, 3), [])]
+)
+def test_a_transfer_that_fails_is_refused_only_if_the_target_cannot_win_any_more(synced, refusals):
+    node = idle_leader()
+    node.propose([(NORMAL, b"x"), (NORMAL, b"y")])
+    persist(node)
+    node.move_leader(3)
+    acknowledge(node, 2, 3)
+    absorb(node, node.ready())
+    assert node.is_transferring
+    assert refusals_until_idle(node, synced=synced) == refusals
+
+
+def test_a_target_is_not_blamed_for_the_time_that_another_transfer_takes():
+    node = idle_leader()
+    node.propose([(NORMAL, b"x")])
+    persist(node)
+    acknowledge(node, 2, 3)
+    node.transfer_leader(2, Cause.STOP)
+    node.move_leader(3)
+    assert refusals_until_idle(node) == []
+    acknowledge(node, 3, 3)
+    assert [each.to for each in of_type(persist(node), TimeoutNow)] == [3]
+
+
 def test_a_stop_neither_waits_for_the_test_nor_is_spoiled_by_its_entry():
     node = idle_leader()
     node.move_leader(3)

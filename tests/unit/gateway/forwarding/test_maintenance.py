@@ -115,6 +115,15 @@ def test_a_move_that_takes_too_long_has_a_text_of_its_own(stage: Stage) -> None:
     assert stage.error(request_id).text == TimeoutLeaderTransfer.text
 
 
+def test_a_move_has_time_for_the_test_of_its_target(stage):
+    request_id = stage.request(MoveLeaderRequest(OTHER))
+    stage.turn()
+    stage.turn(stage.options.request_timeout_seconds + 5 * stage.options.election_timeout_seconds)
+    assert not stage.has_answer(request_id)
+    stage.turn(2 * stage.options.election_timeout_seconds)
+    assert stage.error(request_id).text == TimeoutLeaderTransfer.text
+
+
 def test_background_work_may_be_throttled_for_a_tenth_of_the_time_that_its_client_waits(
     stage: Stage,
 ) -> None:
