@@ -1,8 +1,8 @@
 """Keeps the history file of an open log up to date.
 
 Invariant: a state is durable when `HistoryWriter.write` returns, unless it differs from the previous one only in the
-acknowledged indexes. These hints change once a minute (`zetcd.core.raft.old_logs`), so no batch waits for them.
-If the disk is full, a state that differs only in those or in the term starts is dropped.
+acknowledged indexes or the term starts. These hints change once a minute (`zetcd.core.raft.old_logs`) and after each
+election, so no batch waits for them. They are dropped if the disk is full.
 """
 
 from __future__ import annotations
@@ -37,8 +37,6 @@ class HistoryWriter:
             self._pending.result()
         if previous is None or not _differs_in_hints(previous, state):
             self._write(log_id, state)
-        elif previous.known_logs.terms != state.known_logs.terms:
-            self._write(log_id, state, is_hint=True)
         else:
             self._pending = tasks.start(lambda: self._write(log_id, state, is_hint=True))
 

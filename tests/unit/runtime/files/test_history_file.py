@@ -3,12 +3,13 @@
 from __future__ import annotations
 
 import errno
+import threading
 
 import pytest
 
 from tests.doubles.files import MemoryFileSystem
 from zetcd.errors import WalCorruption
-from zetcd.messages.raft import History, HistoryState, KnownLogs
+from zetcd.messages.raft import History, HistoryState, KnownLogs, TermStart
 from zetcd.messages.storage import StorageAppend
 from zetcd.runtime.files.history_file import read_history, read_history_file, write_history_state
 from zetcd.runtime.files.history_writer import HistoryWriter
@@ -55,6 +56,18 @@ def test_a_damaged_file_is_read_from_its_copy_unless_that_is_damaged_too() -> No
     disk.open("/wal/history.copy").pwrite(b"\xff", 20)
     with pytest.raises(WalCorruption, match=r"/wal/history nor its copy .* invalid checksum"):
         open_log(disk, "/wal", OPTIONS)
+
+
+@pytest.mark.parametrize("hint", [HINT.known_logs, KnownLogs(terms=(TermStart(4, 1, 55),))])
+def test_the_log_does_not_wait_for_a_hint(hint):
+    disk, threads = with_history(), set()
+    disk.before_call = lambda _call: threads.add(threading.current_thread())
+    state = HistoryState(History(7), known_logs=hint)
+    writer = HistoryWriter(disk, "/wal", is_synced=True)
+    writer.write(1, state, STATE)
+    writer.close()
+    assert threading.current_thread() not in threads
+    assert read_history_file(disk.crash(lambda _path, _page: False), "/wal")[1] == state
 
 
 def write_with_failure(disk, state, failing_call, code) -> HistoryWriter:
