@@ -53,6 +53,18 @@ def press(page, name):
     ).click()
 
 
+def edit(page, node, key):
+    """Open the editor for a key and return its text box."""
+    page.goto(url_of(node, f"keys?key={key}"))
+    press(page, "Edit")
+    press(page, "Allow changes")
+    return page.get_by_role("textbox", name="Value")
+
+
+def expect_notice(page, text):
+    expect(page.locator("main > [role=status]").first).to_contain_text(text)
+
+
 def sign_in(page, user, password):
     page.get_by_label("User").fill(user)
     page.get_by_label("Password").fill(password)

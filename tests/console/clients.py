@@ -23,3 +23,8 @@ def zetcdctl(*arguments):
         *arguments,
     ]
     return subprocess.run(command, capture_output=True, text=True, check=True).stdout
+
+
+def value_of(client, key):
+    found = client.get(key).kvs
+    return found[0].value if found else None

@@ -8,26 +8,10 @@ import shlex
 import pytest
 from playwright.sync_api import expect
 
-from tests.console.browser import press, url_of
+from tests.console.browser import edit, expect_notice, press, url_of
+from tests.console.clients import value_of
 
 pytestmark = pytest.mark.timeout(600)
-
-
-def value_of(client, key):
-    found = client.get(key).kvs
-    return found[0].value if found else None
-
-
-def edit(page, node, key):
-    """Open the editor for a key and return its text box."""
-    page.goto(url_of(node, f"keys?key={key}"))
-    press(page, "Edit")
-    press(page, "Allow changes")
-    return page.get_by_role("textbox", name="Value")
-
-
-def expect_notice(page, text):
-    expect(page.locator("main > [role=status]").first).to_contain_text(text)
 
 
 def test_a_new_user_finds_the_value_from_before_and_puts_it_back(page, node, client):
@@ -112,8 +96,8 @@ def test_a_binary_value_is_replaced_by_a_file(page, node, client):
     ("theirs", "said", "button", "result"),
     [
         (b"a\nb\nC\nd", "is now merged into your text", "Save", b"A\nb\nC\nd"),
-        (b"x\nb\nc", "Saving will overwrite the change", "Save over revision", b"A\nb\nc"),
-        (None, "the key has since been deleted", "Save", b"A\nb\nc"),
+        (b"x\nb\nc", "You both changed line 1,", "Overwrite revision", b"A\nb\nc"),
+        (None, "the key has since been deleted", "Create it again", b"A\nb\nc"),
     ],
     ids=["other lines", "same line", "deleted"],
 )

@@ -18,8 +18,8 @@ Files
     ``verdict.js`` displays problems in a banner and renders suggested actions as links. ``api.js`` makes API calls, and
     ``session.js`` handles login and permissions. ``value.js`` displays values, ``kubernetes.js`` decodes objects using
     ``kubernetes.json``, and ``diff.js`` implements line-based diff and merge. ``editor.js`` is the value editor,
-    ``change.js`` applies and undoes changes, and ``format.js`` formats numbers. ``asof.js`` converts a time entered by
-    the user to a revision.
+    ``change.js`` applies and undoes changes, ``life.js`` shows their state and allows one at a time, and ``format.js``
+    formats numbers. ``asof.js`` converts a time entered by the user to a revision.
 
 Limits
     The console cannot modify members, users or roles. It also cannot delete by prefix, revoke leases or search the

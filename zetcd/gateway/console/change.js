@@ -4,6 +4,7 @@ import { announce, attempt, call, entryOf, get } from "./api.js";
 import { shortName, toText } from "./bytes.js";
 import { button, command, confirmed, dialog, fill, h } from "./dom.js";
 import { leaseName, number } from "./format.js";
+import { changeButton, failed, refused, showState, unknown } from "./life.js";
 import { allowChanges, session } from "./session.js";
 import { changeView, downloadButton } from "./value.js";
 
@@ -13,19 +14,17 @@ const NO_LEASE = "0";
 /** Shows the result of the most recent change. The notice remains visible when the user switches pages. */
 export const notice = h("div", { role: "status", tabindex: -1 });
 
-function tell(tone, key, text, ...actions) {
-  const close = button("Close", () => fill(notice), "quiet");
-  fill(notice, h(`div.banner.${tone}`, h("p", h("code", shortName(key)), " ", text), h("div.row", actions, close)));
-  notice.focus();
+/** Shows the state of a change in the notice. */
+export function tell(key, { state, text, undo = null }, ...actions) {
+  const close = state !== "under way" && changeButton("Close", () => fill(notice), "quiet");
+  const buttons = h("div.row", undo && changeButton("Undo", undo), actions, close);
+  showState(notice, state, h("p", h("code", shortName(key)), " ", text), buttons);
 }
 
-export const failureText = ({ isAmbiguous, isDenied, message }) => {
-  if (isAmbiguous) return `The change may or may not have been saved: ${message}. Check the value before retrying.`;
-  return `Nothing was saved: ${isDenied ? "your roles do not allow this" : message}.`;
-};
-
-export const conflictText = (found) =>
-  `Nothing was saved: the key has since been ${found ? `modified at revision ${number(found.revision)}` : "deleted"}.`;
+export const conflictWith = (found) => ({
+  ...refused(`the key has since been ${found ? `modified at revision ${number(found.revision)}` : "deleted"}`),
+  found,
+});
 
 /** Returns the lease to set when replacing one entry with another, or undefined if the lease is unchanged. */
 const leaseChange = (from, to) => (from?.lease === to?.lease ? undefined : (to?.lease ?? NO_LEASE));
@@ -52,54 +51,67 @@ function transaction(key, seen, value, lease) {
  */
 async function lookalike(key, seen) {
   const found = await call("kv/range", { key: btoa(key), serializable: true }).then(entryOf, (error) => {
-    if (error.needsUser) throw error;
+    if (error.needsUser || error.isAmbiguous) throw error;
     return null;
   });
   return found?.revision === seen.revision && found.value !== seen.value ? found : null;
 }
 
-/**
- * Writes a value, or deletes the key if the value is null, provided that the key still matches `seen` (null if the
- * key did not exist). The key keeps its lease unless `lease` is the id of an existing lease or NO_LEASE. Returns
- * null on success, or { found } if a conflict prevented the change.
- */
-export async function change(key, seen, value, { lease = undefined, remark = "", isUndo = false } = {}) {
+/** Returns the outcome of a write. Throws only if nothing was written. */
+async function write(key, seen, value, { lease = undefined, remark = "", isUndo = false }) {
   const other = seen && (await lookalike(key, seen));
-  if (other) return { found: other };
+  if (other) return conflictWith(other);
   let response;
   try {
     response = await transaction(key, seen, value, lease);
   } catch (error) {
+    if (error.isAmbiguous) return unknown(error);
     if (!lease || !error.message.includes("lease not found")) throw error;
     const now = seen?.lease ? "the key keeps its current lease" : "the key now has no lease";
-    return change(key, seen, value, { isUndo, remark: ` Its lease no longer exists, so ${now}.` });
+    return write(key, seen, value, { isUndo, remark: ` Its lease no longer exists, so ${now}.` });
   }
+  const wanted = value === null ? null : { value, lease: lease === NO_LEASE ? undefined : (lease ?? seen?.lease) };
   if (!response.succeeded) {
     const found = entryOf(response.responses[0].response_range);
-    const isRewritten = found && found.value === seen?.value && found.lease === seen.lease;
-    return isRewritten ? change(key, found, value, { lease, remark, isUndo }) : { found };
+    const matches = (entry) => found?.value === entry?.value && found?.lease === entry?.lease;
+    if (matches(wanted)) {
+      const text = found
+        ? `It already has this value, since revision ${number(found.revision)}.`
+        : "It is already deleted.";
+      return { state: "done", text };
+    }
+    return found && matches(seen) ? write(key, found, value, { lease, remark, isUndo }) : conflictWith(found);
   }
   const revision = Number(response.header.revision);
-  const written =
-    value === null ? null : { value, revision, lease: lease === NO_LEASE ? undefined : (lease ?? seen?.lease) };
+  const written = wanted && { ...wanted, revision };
   const undo = () => apply(key, written, seen?.value ?? null, { lease: leaseChange(written, seen), isUndo: true });
   const verb = isUndo ? "Undone" : written ? "Saved" : "Deleted";
-  tell("good", key, `${verb} as revision ${number(revision)}.${remark}`, !isUndo && button("Undo", undo));
-  announce("changed");
-  return null;
+  return { state: "done", text: `${verb} as revision ${number(revision)}.${remark}`, undo: !isUndo && undo };
 }
 
-/** Applies a change made outside the editor, and reports any failure. */
+let isUnderWay = false;
+addEventListener("beforeunload", (event) => isUnderWay && event.preventDefault());
+
+/**
+ * Writes a value, or deletes the key if the value is null, provided that the key still matches `seen` (null if the
+ * key did not exist). The key keeps its lease unless `lease` is the id of an existing lease or NO_LEASE. Passes the
+ * first state to `show`, and returns the last as { state, text }. After a conflict, `found` is the key's entry or null.
+ */
+export async function change(key, seen, value, show, { lease = undefined, isUndo = false } = {}) {
+  show({ state: "under way", text: isUndo ? "Undoing…" : value === null ? "Deleting…" : "Saving…" });
+  isUnderWay = true;
+  const outcome = await write(key, seen, value, { lease, isUndo }).catch(failed);
+  isUnderWay = false;
+  if (outcome.state !== "refused" || "found" in outcome) announce("changed");
+  return outcome;
+}
+
+/** Makes a change outside the editor, and shows its life in the notice. */
 async function apply(key, seen, value, options) {
   if (!(await allowChanges())) return;
-  try {
-    const conflict = await change(key, seen, value, options);
-    if (!conflict) return;
-    tell("warn", key, conflictText(conflict.found));
-  } catch (error) {
-    tell("bad", key, failureText(error));
-  }
-  announce("changed");
+  const outcome = await change(key, seen, value, (state) => tell(key, state), options);
+  const mayRepeat = outcome.state !== "done" && !("found" in outcome);
+  tell(key, outcome, mayRepeat && changeButton("Try again", () => apply(key, seen, value, options)));
 }
 
 export async function deleteKey(key, seen) {
@@ -161,7 +173,7 @@ export async function putBack(key, old) {
   try {
     seen = await get(key);
   } catch (error) {
-    return tell("bad", key, `The key could not be read: ${error.message}.`);
+    return tell(key, refused(`the key could not be read: ${error.message}`));
   }
   const { lease, note } = await leasePlan(seen, old);
   if (session.mode !== "edit") return showCommand(title, key, old.value, seen, { lease, note });

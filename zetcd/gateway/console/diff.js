@@ -46,20 +46,56 @@ export function hunks(before, after) {
   return found;
 }
 
+/** Returns one side's hunks. A hunk that keeps the number of lines is split, so that each line merges on its own. */
+function editsOf(base, side, isMine) {
+  const split = ({ from, lines }) => lines.map((line, at) => ({ from: from + at, to: from + at + 1, lines: [line] }));
+  return hunks(base, side)
+    .flatMap((hunk) => (hunk.lines.length === hunk.to - hunk.from ? split(hunk) : hunk))
+    .map((hunk) => ({ ...hunk, isMine }));
+}
+
+/** Groups the edits that touch the same lines. */
+function overlapping(edits) {
+  const groups = [];
+  for (const edit of edits.sort((a, b) => a.from - b.from)) {
+    const last = groups.at(-1);
+    if (last && (edit.from < last.to || edit.from === last.from)) {
+      last.to = Math.max(last.to, edit.to);
+      last.edits.push(edit);
+    } else groups.push({ from: edit.from, to: edit.to, edits: [edit] });
+  }
+  return groups;
+}
+
+/** Returns the lines of a group after one side's edits. */
+function edited(base, { from, to, edits }, isMine) {
+  const own = edits.filter((edit) => edit.isMine === isMine);
+  const parts = own.flatMap((edit, place) => [base.slice(own[place - 1]?.to ?? from, edit.from), edit.lines]);
+  return [...parts, base.slice(own.at(-1)?.to ?? from, to)].flat();
+}
+
 /**
- * Performs a three-way merge against `base`. Returns null if the two sides have conflicting changes to the same lines.
+ * Performs a three-way merge. Where both sides changed the same lines, `mine` in the result keeps my lines, `theirs`
+ * keeps theirs, and `clashes` has the line number in `mine`. The result's `base` is the base for the next merge. It
+ * keeps the old lines of each clash, so that the next merge finds that clash again.
  */
 export function merge(base, mine, theirs) {
-  const all = [...hunks(base, mine), ...hunks(base, theirs)].sort((a, b) => a.from - b.from);
-  const parts = [];
-  let last = { from: -1, to: 0 };
-  for (const hunk of all) {
-    if (JSON.stringify(hunk) === JSON.stringify(last)) continue;
-    if (hunk.from < last.to || hunk.from === last.from) return null;
-    parts.push(base.slice(last.to, hunk.from), hunk.lines);
-    last = hunk;
+  const merged = { base: [], mine: [], theirs: [], clashes: [] };
+  const add = (parts) =>
+    Object.entries(parts).forEach(([name, lines]) => lines.forEach((line) => merged[name].push(line)));
+  const addToAll = (lines) => add({ base: lines, mine: lines, theirs: lines });
+  const isSame = (one, other) => one.length === other.length && one.every((line, at) => line === other[at]);
+  let at = 0;
+  for (const group of overlapping([...editsOf(base, mine, true), ...editsOf(base, theirs, false)])) {
+    addToAll(base.slice(at, group.from));
+    at = group.to;
+    const [old, my, their] = [base.slice(group.from, at), edited(base, group, true), edited(base, group, false)];
+    if (group.edits.every((edit) => edit.isMine)) add({ base: old, mine: my, theirs: my });
+    else if (!group.edits.some((edit) => edit.isMine) || isSame(my, their)) addToAll(their);
+    else add({ clashes: [merged.mine.length + 1], base: old, mine: my, theirs: their });
   }
-  return [...parts, base.slice(last.to)].flat();
+  addToAll(base.slice(at));
+  return merged;
 }
 
 function unchanged(lines, isFirst, isLast) {

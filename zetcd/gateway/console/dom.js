@@ -57,6 +57,11 @@ function patchElement(old, fresh) {
   patchChildren(old, [...fresh.childNodes]);
 }
 
+/** Scrolls as little as possible to show the elements. If they do not all fit on the screen, the earlier ones win. */
+export function reveal(...elements) {
+  for (const element of elements.reverse()) element?.scrollIntoView({ block: "nearest" });
+}
+
 export const button = (label, onclick, kind = "plain") => h(`button.${kind}`, { type: "button", onclick }, label);
 
 export const field = (label, input) => h("label.field", h("span", label), input);

@@ -1,17 +1,19 @@
 // The form for editing a value or creating a key. Concurrent changes are merged into the user's edit.
 
 import { announce } from "./api.js";
-import { fromArray, fromText, nameOf, parseName } from "./bytes.js";
-import { change, conflictText, failureText, notice } from "./change.js";
+import { address, fromArray, fromText, nameOf, parseName } from "./bytes.js";
+import { change, conflictWith, notice, tell } from "./change.js";
 import { merge } from "./diff.js";
-import { button, field, fill, form, h, input } from "./dom.js";
-import { number, size } from "./format.js";
+import { field, fill, h, input, reveal } from "./dom.js";
+import { listed, number, size } from "./format.js";
+import { changeButton, refused, showState } from "./life.js";
 import { allowChanges } from "./session.js";
 import { SHOWN_BYTES_MAX, changeView, isJson, isKubernetes, textOf } from "./value.js";
 
 // The highest value that max-request-bytes can be set to.
 const FILE_BYTES_MAX = 32 * 1024 * 1024;
 const PREVIEW_MS = 150;
+const CLASHES_LISTED = 5;
 
 /** Maps each key to its open editor, using "" for a new key. Editors remain open when the user leaves the page. */
 export const editors = new Map();
@@ -36,14 +38,49 @@ const whyNoBox = (value) =>
     ? `Values larger than ${size(SHOWN_BYTES_MAX)} cannot be edited as text.`
     : "This value cannot be edited as text without corrupting it.";
 
+/** Returns a file's contents as { value }, or the reason why they cannot be saved as { problem }. */
+async function contentsOf(file) {
+  const advice = "Choose another file, or edit the value";
+  if (file.size > FILE_BYTES_MAX) {
+    return {
+      problem: `the file is ${size(file.size)}, but no member accepts more than ${size(FILE_BYTES_MAX)}. ${advice}`,
+    };
+  }
+  try {
+    return { value: fromArray(new Uint8Array(await file.arrayBuffer())) };
+  } catch {
+    return { problem: `the file could not be read. ${advice}` };
+  }
+}
+
+function clashText(clashes) {
+  const more = clashes.length - CLASHES_LISTED;
+  const places = listed([
+    ...clashes.slice(0, CLASHES_LISTED).map(String),
+    ...(more > 0 ? [`${number(more)} more`] : []),
+  ]);
+  const where = `${clashes.length > 1 ? "lines" : "line"} ${places}`;
+  return `You both changed ${where}, where your text still has your version. Any other lines are merged.`;
+}
+
 export class Editor {
-  #problem = h("div.stack", { role: "alert" });
+  #state = h("div", { role: "alert", tabindex: -1 });
+  #warning = h("p.warn");
+  #meanwhile = h("div.stack");
   #preview = h("div.stack");
-  #save = h("button.primary", "Save");
-  /** The contents of the selected file, if any. They are saved instead of the text in the box. */
+  #save = changeButton("Save", () => this.#submit(), "primary");
+  #cancel = changeButton("Cancel", () => this.#close());
+  #buttons = h("div.row", this.#save, this.#cancel);
+  /** The selected file, if any, as `contentsOf` returns it. It is saved instead of the text in the box. */
   #file = null;
+  #reading;
   #timer;
-  #isSaving = false;
+  /** The lines that the text in the box derives from. */
+  #base;
+  /** The last entry that was merged, or that the user chose to overwrite. Save refuses while `seen` is a later one. */
+  #included;
+  /** The last save whose outcome is unknown, as { key, value }. */
+  #unanswered = null;
 
   /**
    * Creates an editor for `key`, whose last known entry is `seen`. If `key` is empty, the editor prompts for a name,
@@ -51,38 +88,40 @@ export class Editor {
    */
   constructor(key, seen, prefix = "") {
     this.key = key;
-    this.seen = seen;
+    this.prefix = prefix;
+    this.seen = this.#included = seen;
     const text = editable(seen?.value ?? "");
+    this.#base = text?.lines;
     this.newline = text?.newline;
     this.name = !key && input({ value: nameOf(prefix), required: true, class: "mono" });
-    const rows = Math.min(24, Math.max(6, (text?.lines.length ?? 0) + 1));
+    const rows = Math.min(18, Math.max(6, (text?.lines.length ?? 0) + 1));
     this.box = text && h("textarea", { rows, spellcheck: "false", value: text.lines.join("\n") });
-    this.chooser = input({ type: "file", onchange: () => this.#readFile() });
+    this.chooser = input({ type: "file", onchange: () => (this.#reading = this.#readFile()) });
     if (this.box) this.box.oninput = () => this.#typed();
-    this.element = form(
+    this.box?.setSelectionRange(0, 0);
+    this.#save.type = "submit";
+    this.element = h(
       "form.stack.editor",
-      () => this.#submit(),
       this.name && field("Key", this.name),
       this.box ? field("Value", this.box) : h("p.soft", whyNoBox(seen.value)),
       field(this.box ? "Or from a file" : "Replace it by a file", this.chooser),
-      this.#problem,
+      this.#state,
+      this.#warning,
+      this.#buttons,
+      this.#meanwhile,
       this.#preview,
-      h(
-        "div.row",
-        this.#save,
-        button("Cancel", () => this.#close()),
-      ),
     );
     editors.set(key, this);
   }
 
   get value() {
-    if (this.#file !== null || !this.box) return this.#file ?? this.seen?.value ?? "";
+    if (this.#file || !this.box) return this.#file?.value ?? this.seen?.value ?? "";
     return fromText(this.box.value.replaceAll("\n", this.newline));
   }
 
   get isChanged() {
-    return this.value !== (this.seen?.value ?? "");
+    const isNamed = this.name && this.name.value !== nameOf(this.prefix);
+    return isNamed || this.value !== (this.seen?.value ?? "");
   }
 
   focus() {
@@ -91,81 +130,120 @@ export class Editor {
 
   #close(key) {
     editors.delete(this.key);
-    announce("closed", key);
+    fill(this.#state);
+    announce("closed", { editor: this, key });
+  }
+
+  #dropFile() {
+    if (this.#file?.problem) fill(this.#state);
+    this.#file = null;
   }
 
   #typed() {
-    [this.#file, this.chooser.value] = [null, ""];
+    this.#dropFile();
+    this.chooser.value = "";
     clearTimeout(this.#timer);
     this.#timer = setTimeout(() => this.#showPreview(), PREVIEW_MS);
   }
 
   async #readFile() {
     const [file] = this.chooser.files;
-    this.#file = null;
-    if (file?.size > FILE_BYTES_MAX) {
-      this.#say(`The file is ${size(file.size)}, but no member accepts more than ${size(FILE_BYTES_MAX)}.`);
-    } else if (file) {
-      this.#file = fromArray(new Uint8Array(await file.arrayBuffer()));
-    }
+    const contents = file && (await contentsOf(file));
+    if (file !== this.chooser.files[0]) return;
+    this.#dropFile();
+    this.#file = contents;
     await this.#showPreview();
+    if (contents?.problem) this.#show(refused(contents.problem));
   }
 
   async #showPreview() {
+    if (this.#file?.problem) return [this.#warning, this.#preview].forEach((each) => fill(each));
     const [before, after] = [this.seen?.value ?? null, this.value];
     const breaksJson = before && isJson(textOf(before)) && !isJson(textOf(after));
-    fill(
-      this.#preview,
-      breaksJson && h("p.warn", "The old value was JSON, but the new one is not."),
-      h("h3", "What Save changes"),
-      await changeView(this.key, before, after),
-    );
+    fill(this.#warning, breaksJson && "The old value was JSON, but the new one is not.");
+    fill(this.#preview, h("h3", "What Save changes"), await changeView(this.key, before, after));
   }
 
-  #say(text, ...more) {
-    // Clear any earlier success message so that it does not appear above this error.
+  /** Shows the state of the save. The edit cannot be altered while it is under way. */
+  #show({ state, text }, ...actions) {
+    // Clear any earlier success message so that it is not taken for the result of this save.
     fill(notice);
-    fill(this.#problem, h("p.banner.warn", text), more);
+    // While the fields are frozen, they give up the focus.
+    this.#freeze(true);
+    showState(this.#state, state, h("p", text), actions.length > 0 && h("div.row", actions));
+    this.#freeze(state === "under way");
+    if (this.element.isConnected) return reveal(this.#state, this.#buttons, this.#meanwhile);
+    const href = address("keys", this.key ? { key: this.key } : { in: this.prefix, new: 1 });
+    tell(this.#target, { state, text }, h("a", { href }, "Back to your edit"));
   }
 
-  async #submit() {
-    if (this.#isSaving || !(await allowChanges())) return;
-    if (this.seen && !this.isChanged) return this.#close(this.key);
-    const key = this.key || parseName(this.name.value);
-    if (isKubernetes(key)) return this.#say("Only the Kubernetes API server may write this key.");
-    this.#isSaving = true;
-    try {
-      const value = this.value;
-      const conflict = await change(key, this.seen, value);
-      if (!conflict || (this.key && conflict.found?.value === value)) this.#close(key);
-      else if (this.key) await this.#resolve(conflict.found);
-      else this.#say("Nothing was saved: this key already exists.");
-    } catch (error) {
-      this.#say(failureText(error));
-      if (error.isAmbiguous) announce("changed");
-    } finally {
-      this.#isSaving = false;
-    }
+  #freeze(isFrozen) {
+    for (const each of [this.name, this.box].filter(Boolean)) each.readOnly = isFrozen;
+    this.chooser.disabled = isFrozen;
   }
 
-  /** Rebases the edit on another client's write, so that the next Save does not revert that write. */
-  async #resolve(found) {
-    const before = this.seen?.value ?? null;
-    const [base, theirs] = [before, found?.value].map((each) => typeof each === "string" && editable(each));
-    const canMerge = base && theirs && this.box && this.#file === null;
-    const merged = canMerge && merge(base.lines, this.box.value.split("\n"), theirs.lines);
-    let next = found
-      ? "Your value does not include that change. Saving will overwrite the change."
-      : "Saving will recreate the key.";
-    if (merged) {
-      [this.box.value, this.newline] = [merged.join("\n"), theirs.newline];
-      next = "That change is now merged into your text. Check it, and save again.";
+  get #target() {
+    return this.key || parseName(this.name.value);
+  }
+
+  async #submit(overwrites = false) {
+    if (!this.element.reportValidity() || !(await allowChanges())) return;
+    await this.#reading;
+    if (this.#file?.problem) return this.#show(refused(this.#file.problem));
+    if (overwrites) this.#included = this.seen;
+    if (this.seen !== this.#included) return this.#resolve(this.seen);
+    if (this.seen && !this.isChanged && !this.#unanswered) return this.#close(this.key);
+    const [key, value] = [this.#target, this.value];
+    if (isKubernetes(key)) return this.#show(refused("only the Kubernetes API server may write this key"));
+    const save = (seen) => change(key, seen, value, (state) => this.#show(state));
+    let outcome = await save(this.seen);
+    // The change that is in the way is the user's own earlier save, which this one continues.
+    if (this.#unanswered?.key === key && this.#unanswered.value === outcome.found?.value)
+      outcome = await save(outcome.found);
+    if (outcome.state === "done") {
+      tell(key, outcome);
+      return this.#close(key);
     }
+    if (outcome.state === "unknown") this.#unanswered = { key, value };
+    if (!("found" in outcome)) this.#show(outcome);
+    else if (this.key) await this.#resolve(outcome.found);
+    else this.#show(refused("this key already exists"));
+  }
+
+  /** Merges the entry into the box, keeping the `winner`'s lines at each clash. Returns the clashes, or null. */
+  #merge(found, winner) {
+    const theirs = found && this.box && !this.#file && editable(found.value);
+    if (!theirs) return null;
+    const merged = merge(this.#base, this.box.value.split("\n"), theirs.lines);
+    const clashes = winner === "mine" ? merged.clashes : [];
+    this.box.value = merged[winner].join("\n");
+    if (theirs.lines.length > 1) this.newline = theirs.newline;
+    this.#base = clashes.length ? merged.base : theirs.lines;
+    if (!clashes.length) this.#included = found;
+    return clashes;
+  }
+
+  /** Merges another client's write into the edit. What cannot be merged is overwritten only by a button of its own. */
+  async #resolve(found, winner = "mine") {
+    const before = this.#included?.value ?? null;
     this.seen = found;
-    fill(this.#save, found && !merged ? `Save over revision ${number(found.revision)}` : "Save");
-    const other = found && [h("h3", "What changed meanwhile"), await changeView(this.key, before, found.value)];
-    this.#say(`${conflictText(found)} ${next}`, other);
+    const clashes = this.#merge(found, winner);
+    fill(
+      this.#meanwhile,
+      found && [h("h3", "What changed meanwhile"), await changeView(this.key, before, found.value)],
+    );
     await this.#showPreview();
-    announce("changed");
+    const { state, text } = conflictWith(found);
+    const say = (next, ...actions) => this.#show({ state, text: `${text} ${next}` }, ...actions);
+    const overwrite = (label) => changeButton(label, () => this.#submit(true));
+    if (!found) return say("Your edit is kept.", overwrite("Create it again"));
+    const over = overwrite(`Overwrite revision ${number(found.revision)}`);
+    if (!clashes) return say("That change cannot be merged into your value.", over);
+    if (!clashes.length) return say("That change is now merged into your text. Check it, and save again.");
+    say(
+      clashText(clashes),
+      changeButton("Use their lines", () => this.#resolve(found, "theirs")),
+      over,
+    );
   }
 }

@@ -3,9 +3,10 @@
 import { announce, get, read } from "./api.js";
 import { address, nameOf } from "./bytes.js";
 import { deleteKey, putBack } from "./change.js";
-import { Region, button, fill, h, keyName, patch } from "./dom.js";
+import { Region, button, fill, h, keyName, patch, reveal } from "./dom.js";
 import { Editor, editors } from "./editor.js";
 import { clock, counted, leaseName, number, size } from "./format.js";
+import { changeButton } from "./life.js";
 import { allowChanges, explainer, mayWrite, session } from "./session.js";
 import { SHOWN_BYTES_MAX, changeView, isKubernetes, valueView } from "./value.js";
 
@@ -52,7 +53,7 @@ export async function differences(key, before, after) {
 async function changeDetail(key, change, { compacted, newest }, signal) {
   const [before, after] = await entriesAround(key, change, compacted, signal);
   const offer = (entry, label) =>
-    entry && entry.revision !== newest && isWritable(key, entry) && button(label, () => putBack(key, entry));
+    entry && entry.revision !== newest && isWritable(key, entry) && changeButton(label, () => putBack(key, entry));
   const tree = address("keys", { key, rev: Math.max(change.revision, compacted) });
   return [
     h("h4", `Revision ${number(change.revision)} ${verbOf(change.version)} the key`),
@@ -70,15 +71,22 @@ function historyView(key, first, isCurrent) {
   const list = h("div.changes");
   const detail = new Region(h("div.stack"), explainer("The change"));
   const state = { ...first, newest: isCurrent && first.changes[0].revision };
-  const choose = (chosen) => {
+  const load = (chosen) => {
     draw({ chosen });
-    detail.load((signal) => changeDetail(key, chosen, state, signal));
+    return detail.load((signal) => changeDetail(key, chosen, state, signal));
   };
-  const loadOlder = () =>
-    readHistory(key, state.changes.at(-1).revision).then(
-      (page) => draw({ ...page, changes: [...state.changes, ...page.changes] }),
-      (error) => fill(detail.element, explainer("The history")(error, loadOlder)),
+  const showDetail = () => reveal(detail.element.firstElementChild, detail.element);
+  const choose = (chosen) => load(chosen).then(showDetail);
+  function loadOlder() {
+    const { changes } = state;
+    readHistory(key, changes.at(-1).revision).then(
+      (page) => draw({ ...page, changes: [...changes, ...page.changes] }),
+      (error) => {
+        fill(detail.element, explainer("The history")(error, loadOlder));
+        showDetail();
+      },
     );
+  }
   function draw(news) {
     const { changes, chosen, more, compacted } = Object.assign(state, news);
     const item = (change) =>
@@ -98,7 +106,7 @@ function historyView(key, first, isCurrent) {
     patch(list, h("ol", changes.map(item)), more ? button("Show older", loadOlder, "link") : end);
   }
   // Do not load large values until the user selects the change.
-  if (first.changes.slice(0, 2).every(({ bytes }) => bytes <= SHOWN_BYTES_MAX)) choose(first.changes[0]);
+  if (first.changes.slice(0, 2).every(({ bytes }) => bytes <= SHOWN_BYTES_MAX)) load(first.changes[0]);
   else draw({});
   return h("div.history", list, detail.element);
 }
@@ -125,23 +133,31 @@ function actions(key, entry, revision) {
     "div.row",
     h("a.button", { href: address("watch", { key }) }, "Watch"),
     mayChange && button(entry ? "Edit" : "Create", () => openEditor(key, entry)),
-    mayChange && entry && button("Delete", () => deleteKey(key, entry)),
+    mayChange && entry && changeButton("Delete", () => deleteKey(key, entry)),
   );
 }
 
-/** Renders a key as of the given revision. Revision 0 means the current revision. */
+const heading = (key, entry, revision) =>
+  h("div.row.between", h("h2.key", { tabindex: -1 }, keyName(key, nameOf)), actions(key, entry, revision));
+
+export const editorView = ({ key, seen, element }) => [key ? heading(key, seen, 0) : h("h2.key", "New key"), element];
+
+/**
+ * Renders a key as of the given revision. Revision 0 means the current revision. If the key is being edited, the
+ * editor takes the place of its name and value.
+ */
 export async function keyView(key, revision, signal) {
   const [entry, history] = await Promise.all([
     get(key, revision, signal),
     readHistory(key, revision && revision + 1, signal),
   ]);
   const editor = !revision && editors.get(key);
+  const facts = h("p.soft", summary(key, entry, revision));
   const gone = history.compacted ? ` History before revision ${number(history.compacted)} has been compacted.` : "";
   return [
-    h("div.row.between", h("h2.key", { tabindex: -1 }, keyName(key, nameOf)), actions(key, entry, revision)),
-    h("p.soft", summary(key, entry, revision)),
-    editor ? editor.element : entry && (await valueView(key, entry.value)),
+    !editor && [heading(key, entry, revision), facts, entry && (await valueView(key, entry.value))],
     h("h3", revision ? `History up to revision ${number(revision)}` : "History"),
+    editor && facts,
     history.changes.length ? historyView(key, history, !revision) : h("p.soft", `This key has no history.${gone}`),
   ];
 }

@@ -3,10 +3,10 @@
 import { listen, read } from "./api.js";
 import { askPast, pastBanner } from "./asof.js";
 import { address, fromBase64, nameOf, parseName, shortName } from "./bytes.js";
-import { Region, button, command, fill, form, h, input } from "./dom.js";
+import { Region, button, command, fill, form, h, input, reveal } from "./dom.js";
 import { editors } from "./editor.js";
 import { counted } from "./format.js";
-import { keyView, openEditor } from "./key.js";
+import { editorView, keyView, openEditor } from "./key.js";
 import { askSearch, dropBeginning, searchView } from "./search.js";
 import { explainer, mayWrite, session } from "./session.js";
 
@@ -30,7 +30,7 @@ function levelsOf(key, separator) {
 /**
  * Converts URL parameters to a location in the key hierarchy. If no prefix is given, the key is shown under its parent.
  */
-function placeOf({ key = "", in: within, sep = "/", rev, at, upto, find = "", deleted, all }) {
+function placeOf({ key = "", in: within, sep = "/", rev, at, upto, find = "", deleted, all, new: isNew }) {
   const separator = sep === "none" ? "" : (sep[0] ?? "/");
   const withDeleted = deleted === "1";
   const isSearch = Boolean(find) || withDeleted || all === "1";
@@ -40,7 +40,7 @@ function placeOf({ key = "", in: within, sep = "/", rev, at, upto, find = "", de
   const past = (changes) => (changes && "rev" in changes ? {} : { rev: revision, at, upto });
   const kept = { in: prefix, sep: sep !== "/" && sep, find, deleted: +withDeleted, all };
   const link = (changes) => address("keys", { ...kept, ...past(changes), ...changes });
-  return { key, prefix, separator, revision, find, withDeleted, isSearch, link };
+  return { key, prefix, separator, revision, find, withDeleted, isSearch, isNew: isNew === "1", link };
 }
 
 export function crumbs({ prefix, separator, link }) {
@@ -88,7 +88,8 @@ function emptyText({ prefix, revision }, beginning) {
   return ["The store is empty. Try ", command("zetcdctl put greeting hello")];
 }
 
-async function listView(place, beginning, signal) {
+/** Lists the first page of names, or as many pages as it takes to show `wanted` names. */
+async function listView(place, beginning, wanted, signal) {
   const list = h("ul.names");
   const end = new Region(h("div"), explainer("The list"));
   function add({ children, next }) {
@@ -101,7 +102,13 @@ async function listView(place, beginning, signal) {
     const more = () => end.load(async () => add(await readChildren(place, beginning, next, signal)));
     return button(children.length ? "Show more" : "Only deleted keys so far: continue", more, "link");
   }
-  fill(end.element, add(await readChildren(place, beginning, undefined, signal)));
+  let page = await readChildren(place, beginning, undefined, signal);
+  while (page.next && page.children.length < wanted) {
+    const { children, next } = await readChildren(place, beginning, page.next, signal);
+    page = { children: [...page.children, ...children], next };
+    if (!children.length) break;
+  }
+  fill(end.element, add(page));
   return [list, end.element];
 }
 
@@ -112,7 +119,8 @@ function tools(place, box) {
   return [
     button("Search…", () => askSearch(place, box.value)),
     button("As of…", () => askPast(place)),
-    mayCreate && button("New key", () => openEditor("", null, place.prefix)),
+    mayCreate &&
+      button(editors.has("") && !place.isNew ? "Back to new key" : "New key", () => openEditor("", null, place.prefix)),
     h("label.small.soft.last", "Separator ", h("select", { onchange }, options)),
   ];
 }
@@ -122,7 +130,10 @@ class KeysPage {
   crumbs = h("nav.crumbs", { "aria-label": "Prefix" });
   tools = h("div.row");
   search = input({ type: "search", placeholder: "Begins with…", "aria-label": "Begins with", class: "mono" });
-  list = new Region(h("div"), explainer("The list"));
+  list = new Region(h("div.listing"), explainer("The list"));
+  /** Holds the editor, apart from `detail`, so that no read can hide or disturb what the user has typed. */
+  editing = h("div.stack");
+  editor = null;
   detail = new Region(h("div.stack"), explainer("The key"));
   back = h("a.back", "← Back to the list");
 
@@ -134,14 +145,19 @@ class KeysPage {
     };
     const search = form("form", () => this.list.element.querySelector("a")?.focus(), this.search);
     const names = h("div.stack.left", this.crumbs, search, this.tools, this.list.element);
-    this.columns = h("div.keys", names, h("div.right", this.back, this.detail.element));
+    this.columns = h("div.keys", names, h("div.right", this.back, this.editing, this.detail.element));
     this.element = h("div", h("h1.unseen", "Keys"), this.past, this.columns);
     const on = (type, then) => listen(type, then, left);
-    on("changed", () => [this.#loadList(), this.#loadDetail()]);
-    on("opened", (editor) => this.#loadDetail().then(() => editor.focus()));
-    on("closed", (key) => {
-      if (key && key !== this.place.key) location.hash = this.place.link({ in: "", key });
-      else this.#loadDetail().then(() => key || this.#focusKey());
+    on("changed", () => [this.#loadList(null, this.list.element.querySelectorAll("li").length), this.#loadDetail()]);
+    on("opened", (editor) => {
+      if (editor.key || this.place.isNew) this.#loadDetail();
+      else location.hash = this.place.link({ key: this.place.key, new: 1 });
+    });
+    on("closed", ({ editor, key }) => {
+      if (editor === this.editor && !editor.key) {
+        location.replace(this.place.link(key ? { in: "", key } : { key: this.place.key }));
+      } else if (editor === this.editor) this.#loadDetail().then(() => this.#focusKey());
+      else fill(this.tools, tools(this.place, this.search));
     });
     on("session", () => this.place && fill(this.tools, tools(this.place, this.search)));
     left.onabort = () => [this.list.stop(), this.detail.stop()];
@@ -150,27 +166,41 @@ class KeysPage {
   show(parameters) {
     const [before, place, focused] = [this.place, placeOf(parameters), document.activeElement];
     this.place = place;
-    if (!editors.get("")?.isChanged) editors.delete("");
+    if (!place.isNew && !editors.get("")?.isChanged) editors.delete("");
     if (before?.link() !== place.link()) {
       if (this.typedLevel === place.prefix) dropBeginning(this.search, place.prefix.slice(before.prefix.length));
       else this.search.value = "";
       this.typedLevel = null;
       fill(this.crumbs, crumbs(place));
-      this.#loadList(focused);
+      this.#loadList(focused).then(() => this.#revealListed(this.place.key));
     }
     fill(this.past, place.revision > 0 && pastBanner(place, parameters));
     fill(this.tools, tools(place, this.search));
     this.search.hidden = place.isSearch;
     this.back.href = place.link();
     this.#markChosen();
-    this.#loadDetail().then(() => before && place.key && this.#focusKey());
+    const loaded = this.#loadDetail();
+    if (before?.link() === place.link()) this.#revealListed(place.key || before.key);
+    if (!before || !place.key || place.isNew) return;
+    this.#revealKey();
+    loaded.then(() => place === this.place && this.#focusKey());
+  }
+
+  #revealListed(key) {
+    reveal(this.list.element.querySelector(`a.leaf[data-key="${btoa(key)}"]`));
+  }
+
+  #revealKey() {
+    reveal(this.back, this.columns.querySelector("h2"), this.columns.querySelector(".value"));
   }
 
   #focusKey() {
     // On a phone, the key view replaces the list. On larger screens, leave the focus in the list so that the user
     // can move to the next key.
     const isListed = this.list.element.offsetParent && this.list.element.contains(document.activeElement);
-    if (!isListed && !document.activeElement.closest("[role=status]")) this.detail.element.querySelector("h2")?.focus();
+    if (document.activeElement.closest("[role=status], .editor")) return;
+    if (!isListed) this.columns.querySelector("h2")?.focus();
+    this.#revealKey();
   }
 
   /** Navigates down one level for each separator in the entered text, then searches for the remainder. */
@@ -183,10 +213,13 @@ class KeysPage {
     location.hash = link({ in: level });
   }
 
-  async #loadList(focused) {
+  async #loadList(focused, wanted = 0) {
     await this.list.load(async (signal) =>
-      this.place.isSearch ? searchView(this.place, signal) : listView(this.place, parseName(this.search.value), signal),
+      this.place.isSearch
+        ? searchView(this.place, signal)
+        : listView(this.place, parseName(this.search.value), wanted, signal),
     );
+    if (!wanted) this.list.element.scrollTop = 0;
     this.#markChosen();
     // The focused link was removed, so move the focus.
     if (focused && !focused.isConnected) this.crumbs.lastChild.focus();
@@ -194,22 +227,26 @@ class KeysPage {
 
   #markChosen() {
     for (const link of this.list.element.querySelectorAll("a.leaf")) {
-      if (link.dataset.key === btoa(this.place.key)) link.setAttribute("aria-current", "true");
+      if (link.dataset.key === btoa(this.place.key) && !this.place.isNew) link.setAttribute("aria-current", "true");
       else link.removeAttribute("aria-current");
     }
   }
 
-  async #loadDetail() {
-    const { key, revision } = this.place;
-    const [creator, focused] = [editors.get(""), document.activeElement];
-    this.columns.classList.toggle("chosen", Boolean(key || creator));
-    await this.detail.load(async (signal) => {
-      if (creator) return [h("h2.key", "New key"), creator.element];
+  #loadDetail() {
+    const { key, revision, isNew } = this.place;
+    const editor = (isNew && editors.get("")) || (key && !revision && editors.get(key)) || null;
+    this.columns.classList.toggle("chosen", Boolean(key || editor));
+    if (editor !== this.editor) {
+      this.editor = editor;
+      fill(this.editing, editor && editorView(editor));
+      fill(this.detail.element);
+      editor?.focus();
+      reveal(this.editing.firstElementChild, this.editing);
+    }
+    return this.detail.load(async (signal) => {
+      if (editor && !editor.key) return null;
       return key ? keyView(key, revision, signal) : h("p.empty", "Choose a key to see its value and its history.");
     });
-    // Restore the focus, which the editor loses when it is reinserted into the page.
-    const isLost = focused.closest(".editor") && document.activeElement === document.body;
-    if (isLost && focused instanceof HTMLElement) focused.focus();
   }
 }
 

@@ -1,0 +1,266 @@
+"""Tests that every change is under way and then done, refused or unknown, and that no edit is lost on the way."""
+
+from __future__ import annotations
+
+import pytest
+from playwright.sync_api import expect
+
+from tests.console.browser import edit, expect_notice, press, sign_in, url_of
+from tests.console.clients import value_of
+from zetcd.client import Client
+from zetcd.messages.auth import PermissionType
+
+pytestmark = pytest.mark.timeout(600)
+
+
+def hold_next_write(page):
+    """Delay the page's next write, and return a function that lets it go on."""
+    held = []
+
+    def hold(route):
+        held.append(route)
+
+    page.route("**/kv/txn", hold, times=1)
+
+    def release():
+        while not held:
+            page.evaluate("new Promise(requestAnimationFrame)")
+        held[0].continue_()
+
+    return release
+
+
+def lose_next_answer(page):
+    page.route("**/kv/txn", lambda route: (route.fetch(), route.abort()), times=1)
+
+
+def expect_state(page, state):
+    expect(page.locator(".banner[data-state]")).to_have_attribute("data-state", state)
+    expect(page.locator(".banner[data-state]")).to_be_in_viewport(ratio=1)
+
+
+def overwrite(page, revision):
+    press(page, f"Overwrite revision {revision:,}")
+
+
+def test_neither_enter_nor_save_overwrites_another_clients_change(page, node, client):
+    client.put(b"life/enter", b"old")
+    edit(page, node, "life/enter").fill("mine")
+    revision = client.put(b"life/enter", b"theirs").header.revision
+    page.get_by_role("button", name="Save").press("Enter")
+    expect_state(page, "refused")
+    expect(page.get_by_role("alert")).to_be_focused()
+    page.keyboard.press("Enter")
+    press(page, "Save")
+    expect(page.get_by_role("alert")).to_be_focused()
+    assert value_of(client, b"life/enter") == b"theirs"
+    overwrite(page, revision)
+    expect_state(page, "done")
+    assert value_of(client, b"life/enter") == b"mine"
+
+
+@pytest.mark.parametrize("winner", ["mine", "theirs"])
+def test_a_clash_spares_other_lines_and_outlasts_a_second_conflict(page, node, client, winner):
+    client.put(b"life/merge", b"a\nb\nc\nd\ne")
+    box = edit(page, node, "life/merge")
+    box.fill("mine\nb\nc\nD\ne")
+    first = client.put(b"life/merge", b"theirs\nB\nc\nd\ne").header.revision
+    press(page, "Save")
+    expect(box).to_have_value("mine\nB\nc\nD\ne")
+    second = client.put(b"life/merge", b"theirs\nB\nc\nd\ne\nf").header.revision
+    overwrite(page, first)
+    expect(box).to_have_value("mine\nB\nc\nD\ne\nf")
+    expect(page.get_by_role("alert")).to_contain_text("You both changed line 1,")
+    if winner == "mine":
+        overwrite(page, second)
+    else:
+        press(page, "Use their lines")
+        press(page, "Save")
+    expect_state(page, "done")
+    assert value_of(client, b"life/merge") == winner.encode() + b"\nB\nc\nD\ne\nf"
+
+
+#: The base, my text and theirs, and then the merged text when I win and when they do. Each letter is a line.
+MERGES = [
+    ("abc", "Abc", "abC", "AbC", "AbC"),
+    ("abc", "aXc", "aXC", "aXC", "aXC"),
+    ("abc", "aXbc", "aYbcd", "aXbcd", "aYbcd"),
+    ("abcde", "ae", "abCdeF", "aeF", "abCdeF"),
+    ("abcde", "aBcDe", "aXe", "aBcDe", "aXe"),
+    ("abc", "bc", "abcd", "bcd", "bcd"),
+]
+
+
+def test_a_merge_keeps_every_change_that_does_not_clash(page, node):
+    script = """async (cases) => {
+        const { merge } = await import(new URL("diff.js", location.href));
+        return cases.map((texts) => {
+            const { mine, theirs, clashes } = merge(...texts.map((text) => [...text]));
+            return [mine.join(""), theirs.join(""), clashes.length > 0];
+        });
+    }"""
+    page.goto(url_of(node))
+    found = page.evaluate(script, [list(each[:3]) for each in MERGES])
+    assert found == [[mine, theirs, mine != theirs] for *_, mine, theirs in MERGES]
+
+
+def test_a_save_under_way_takes_no_input_and_its_refusal_follows_the_user(page, node, client):
+    client.put(b"life/slow", b"old")
+    box = edit(page, node, "life/slow")
+    box.fill("mine")
+    release = hold_next_write(page)
+    press(page, "Save")
+    expect_state(page, "under way")
+    expect(box).not_to_be_editable()
+    for name in ("Save", "Cancel"):
+        expect(page.get_by_role("button", name=name)).to_be_disabled()
+        page.get_by_role("button", name=name).click(force=True)
+    page.get_by_role("link", name="Sizes").click()
+    expect(box).to_have_count(0)
+    client.put(b"life/slow", b"theirs")
+    release()
+    expect_state(page, "refused")
+    page.get_by_role("link", name="Back to your edit").click()
+    expect(box).to_have_value("mine")
+    expect(box).to_be_editable()
+
+
+def test_a_double_click_undoes_once(page, node, client):
+    client.put(b"life/undo", b"old")
+    edit(page, node, "life/undo").fill("new")
+    press(page, "Save")
+    expect_state(page, "done")
+    release = hold_next_write(page)
+    page.get_by_role("button", name="Undo").dblclick()
+    expect_state(page, "under way")
+    expect(page.get_by_role("button", name="Delete")).to_be_disabled()
+    release()
+    expect_notice(page, "Undone as revision")
+    (stored,) = client.get(b"life/undo").kvs
+    assert (stored.value, stored.version) == (b"old", 3)
+
+
+def test_a_deletion_without_an_answer_is_unknown_until_it_is_tried_again(page, node, client):
+    client.put(b"life/delete", b"old")
+    page.goto(url_of(node, "keys?key=life/delete"))
+    lose_next_answer(page)
+    for name in ("Delete", "Allow changes", "Delete"):
+        press(page, name)
+    expect_state(page, "unknown")
+    press(page, "Try again")
+    expect_state(page, "done")
+    assert value_of(client, b"life/delete") is None
+
+
+def test_a_save_continues_the_users_own_unanswered_one(page, node, client):
+    client.put(b"life/own", b"old")
+    box = edit(page, node, "life/own")
+    box.fill("new")
+    lose_next_answer(page)
+    press(page, "Save")
+    expect_state(page, "unknown")
+    box.fill("old")
+    press(page, "Save")
+    expect_state(page, "done")
+    assert value_of(client, b"life/own") == b"old"
+
+
+def test_a_refused_file_is_not_saved_as_an_empty_value(page, node, client, tmp_path):
+    with (tmp_path / "large").open("wb") as file:
+        file.truncate(33 * 2**20)
+    page.goto(url_of(node, "keys?key=life/file"))
+    for name in ("Create", "Allow changes"):
+        press(page, name)
+    page.get_by_label("Or from a file").set_input_files(tmp_path / "large")
+    expect_state(page, "refused")
+    press(page, "Save")
+    expect(page.get_by_role("alert")).to_be_focused()
+    expect(page.get_by_role("alert")).to_contain_text("33 MiB")
+    assert value_of(client, b"life/file") is None
+    page.get_by_role("textbox", name="Value").fill("typed")
+    press(page, "Save")
+    expect_state(page, "done")
+    assert value_of(client, b"life/file") == b"typed"
+
+
+def test_the_edit_stays_on_the_page_while_the_member_is_down(page, cluster, node, client):
+    client.put(b"life/down", b"old")
+    box = edit(page, node, "life/down")
+    box.fill("mine")
+    try:
+        node.kill()
+        press(page, "Save")
+        expect_state(page, "refused")
+        page.get_by_role("link", name="Sizes").click()
+        expect(box).to_have_count(0)
+        page.go_back()
+        expect(page.get_by_text("The key could not be read")).to_be_visible()
+        expect(box).to_have_value("mine")
+    finally:
+        cluster.start_missing()
+        cluster.wait_serving()
+    press(page, "Save")
+    expect_state(page, "done")
+    assert value_of(client, b"life/down") == b"mine"
+
+
+def test_a_save_during_a_change_of_the_leader_is_applied_once(page, cluster, node, client):
+    leader = cluster.nodes[1]
+    client.put(b"life/leader", b"old")
+    box = edit(page, node, "life/leader")
+    box.fill("mine")
+    cluster.move_leader(leader)
+    ended = page.locator(".banner[data-state]:not([data-state='under way'])")
+    leader.freeze()
+    try:
+        press(page, "Save")
+        state = ended.get_attribute("data-state")
+    finally:
+        leader.thaw()
+        cluster.wait_serving()
+    allowed = {"done": [b"mine"], "refused": [b"old"], "unknown": [b"old", b"mine"]}
+    assert value_of(client, b"life/leader") in allowed[state]
+    if state != "done":
+        expect(box).to_have_value("mine")
+        cluster.leader()
+        press(page, "Save")
+    expect_state(page, "done")
+    (stored,) = client.get(b"life/leader").kvs
+    assert (stored.value, stored.version) == (b"mine", 2)
+
+
+@pytest.fixture
+def root(cluster, client):
+    """Enable authentication, with a user who may use only the prefix ``only/``."""
+    client.user_add("root", "pw")
+    client.user_grant_role("root", "root")
+    client.role_add("only")
+    client.role_grant_permission("only", PermissionType.READWRITE, b"only/", b"only0")
+    client.user_add("una", "pw")
+    client.user_grant_role("una", "only")
+    client.auth_enable()
+    with Client(cluster.endpoints, timeout=60, user="root", password="pw") as connected:
+        yield connected
+        connected.auth_disable()
+    for user in ("root", "una"):
+        client.user_delete(user)
+    client.role_delete("only")
+
+
+def test_a_user_with_one_prefix_is_refused_outside_it_and_keeps_the_text(page, node, root):
+    page.goto(url_of(node, "keys"))
+    sign_in(page, "una", "pw")
+    for name in ("New key", "Allow changes"):
+        press(page, name)
+    page.get_by_role("textbox", name="Value").fill("typed")
+    name = page.get_by_role("textbox", name="Key")
+    name.fill("outside")
+    name.press("Enter")
+    expect_state(page, "refused")
+    name.fill("only/inside")
+    name.press("Enter")
+    expect_state(page, "done")
+    assert [value_of(root, key) for key in (b"outside", b"only/inside")] == [None, b"typed"]
+    press(page, "Undo")
+    expect_notice(page, "Undone")
+    assert value_of(root, b"only/inside") is None

@@ -1,0 +1,93 @@
+"""Tests that what the user chose, and what the page wants them to read, is on the screen."""
+
+from __future__ import annotations
+
+import json
+
+import pytest
+from playwright.sync_api import expect
+
+from tests.console.browser import PHONE, WIDE, edit, expect_notice, press, url_of
+from tests.console.clients import put_all
+
+pytestmark = pytest.mark.timeout(600)
+
+
+@pytest.fixture(params=[WIDE, PHONE], ids=["wide", "phone"], autouse=True)
+def screen(request, page):
+    page.set_viewport_size(request.param)
+    return request.param
+
+
+def expect_on_screen(locator):
+    expect(locator).to_be_in_viewport(ratio=0.95)
+
+
+def long_value(word):
+    return json.dumps({f"field{number}": word for number in range(200)}, indent=2)
+
+
+def test_a_key_far_down_a_list(page, node, client, screen):
+    put_all(client, [b"far/%03d" % number for number in range(150)])
+    client.put(b"far/140", b"found")
+    page.goto(url_of(node, "keys?in=far/"))
+    press(page, "Show more")
+    link = page.get_by_role("link", name="140", exact=True)
+    link.click()
+    expect_on_screen(page.get_by_role("heading", name="far/140"))
+    expect_on_screen(page.locator(".value"))
+    for name in ("Delete", "Allow changes", "Delete", "Undo"):
+        press(page, name)
+    expect_notice(page, "Undone")
+    expect_on_screen(page.get_by_text("Undone as revision"))
+    expect(page.locator(".names a")).to_have_count(150)
+    if screen is PHONE:
+        page.get_by_role("link", name="Back to the list").click()
+    expect_on_screen(link)
+
+
+def test_a_change_far_down_a_history(page, node, client):
+    revisions = [client.put(b"old/many", long_value(n).encode()).header.revision for n in range(40)]
+    page.goto(url_of(node, "keys?key=old/many"))
+    press(page, "Show older")
+    page.locator(".changes li button").nth(38).click()
+    expect_on_screen(page.get_by_role("heading", name=f"Revision {revisions[1]:,} changed"))
+    expect_on_screen(page.locator(".diff > *").first)
+
+
+def test_warnings_beside_long_differences(page, node, client):
+    lease = client.lease_grant(600).id
+    client.put(b"warned", long_value("leased").encode(), lease=lease)
+    client.put(b"warned", long_value("old").encode())
+    client.lease_revoke(lease)
+    edit(page, node, "warned").fill(long_value("mine") + ",")
+    page.get_by_role("button", name="Save").focus()
+    expect_on_screen(page.get_by_text("The old value was JSON"))
+    press(page, "Put back the value before")
+    expect_on_screen(page.get_by_text("no longer exists"))
+    expect_on_screen(page.get_by_role("dialog").get_by_role("heading"))
+    press(page, "Cancel")
+    client.put(b"warned", long_value("theirs").encode())
+    press(page, "Save")
+    expect(page.get_by_role("alert")).to_contain_text("Nothing was saved")
+    expect_on_screen(page.get_by_role("alert"))
+    expect_on_screen(page.get_by_role("heading", name="What changed meanwhile"))
+
+
+def test_a_draft_hides_no_key_and_is_kept(page, node, client, screen):
+    client.put(b"draft/there", b"stored")
+    page.goto(url_of(node, "keys?in=draft/"))
+    box = page.get_by_role("textbox", name="Value")
+    for name in ("New key", "Allow changes"):
+        press(page, name)
+    box.fill("typed")
+    # The second time, the key is the one that was open before the draft.
+    for _ in range(2):
+        if screen is PHONE:
+            page.get_by_role("link", name="Back to the list").click()
+        page.get_by_role("link", name="there").click()
+        expect_on_screen(page.locator(".value"))
+        if screen is PHONE:
+            page.get_by_role("link", name="Back to the list").click()
+        press(page, "Back to new key")
+        expect(box).to_have_value("typed")

@@ -1,0 +1,53 @@
+// The life of every change: it is under way, and then done, refused or unknown. A tab makes one change at a time.
+
+import { button, fill, h, reveal } from "./dom.js";
+
+const TONES = { "under way": "pending", done: "good", refused: "warn", unknown: "bad" };
+
+/** The buttons that wait for the current change to end, or null if there is no such change. */
+let locked = null;
+
+function lock(element) {
+  element.setAttribute("aria-disabled", "true");
+  locked.push(element);
+}
+
+/** Returns a button that takes no press until the action of every such button has ended. */
+export function changeButton(label, action, kind = "plain") {
+  async function press(event) {
+    event.preventDefault();
+    // The second half of a double click may hit a button that the first half has put there.
+    if (locked || event.detail > 1) return;
+    locked = [];
+    document.querySelectorAll(".changing").forEach(lock);
+    try {
+      await action();
+    } finally {
+      for (const each of locked) each.removeAttribute("aria-disabled");
+      locked = null;
+    }
+  }
+  const element = button(label, press, `${kind}.changing`);
+  if (locked) lock(element);
+  return element;
+}
+
+export const refused = (reason) => ({ state: "refused", text: `Nothing was saved: ${reason}.` });
+
+export const failed = ({ isDenied, message }) => refused(isDenied ? "your roles do not allow this" : message);
+
+export const unknown = ({ message }) => ({
+  state: "unknown",
+  text: `The change may or may not have been saved: ${message}. It is safe to try again.`,
+});
+
+/**
+ * Shows the state of a change in `place`, and brings it onto the screen. The focus moves there, so that a repeated
+ * Enter presses nothing, unless the user is typing elsewhere.
+ */
+export function showState(place, state, ...content) {
+  fill(place, h(`div.banner.${TONES[state]}`, { "data-state": state }, content));
+  const isTyping = document.activeElement.matches(":read-write:not([type=file])");
+  if (!isTyping) place.focus({ preventScroll: true });
+  reveal(place);
+}
