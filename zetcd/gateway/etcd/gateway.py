@@ -468,7 +468,7 @@ class EtcdGateway(ProtocolGateway):
         if self._admission.turn_away(token, event.head, need, self._now):
             return
         if is_watch:
-            self._watch.open(token, event.head, self._connection_of(token))
+            self._watch.open(token, event.head, self._connection_of(token), self._now)
             # A client treats its stream as established only once it receives the headers.
             self._calls.send_headers(token)
         else:
@@ -670,6 +670,7 @@ class EtcdGateway(ProtocolGateway):
         service, watches = self.service, self.watches
         if service.authorizer.has_changed:
             self.http.set_auth_enabled(is_guarded=service.identity.is_enabled)
+        self._watch.advance(now)
         watches.advance(now)
         if self._waiting.count:
             self.transport.keep_windows_open(is_wanted=service.are_writes_stalled(now))
@@ -703,6 +704,7 @@ class EtcdGateway(ProtocolGateway):
             self.service.huge_waits_until() if is_paced else float("inf"),
             self.service.wake_at(),
             self.service.leader_absence.due_at,
+            self._watch.wake_at(),
             self._recipes.wake_at(),
             self._endpoints.wake_at(),
             self._redirector.wake_at(),

@@ -18,7 +18,7 @@ Invariants
 
 from __future__ import annotations
 
-from collections import deque
+from collections import OrderedDict, deque
 from collections.abc import Callable, Iterator
 from typing import Final
 
@@ -73,6 +73,11 @@ _IN_TRANSIT_BYTES: Final = 160 * 1024
 _HIDDEN_BYTES: Final = 2 * 1024 * 1024
 #: A standby separates the revisions itself, and has less to do if they share a response.
 _STANDBY_AGENT: Final = "zetcd-standby/"
+
+#: A call with this metadata gets a progress notification at this interval, in seconds. A browser cannot send progress
+#: requests, because it must finish its request before it can read the response.
+_PROGRESS_METADATA: Final = "zetcd-progress"
+_PROGRESS_SECONDS: Final = 1.0
 
 _EVENT_WORK: Final = 5
 
@@ -442,15 +447,33 @@ class WatchCalls:
         self.sockets: CallSockets | None = None
         #: Resets the stream of a gRPC call.
         self.cancel: Callable[[int], None] | None = None
+        #: When each call that asked for regular progress notifications is due for the next one, earliest first.
+        self._progress_due: OrderedDict[int, float] = OrderedDict()
 
-    def open(self, token: int, head: Head, connection: int) -> None:
+    def open(self, token: int, head: Head, connection: int, now: float) -> None:
         call = self._calls[token] = WatchCall(self, token, head, connection)
         self.watches.grant(call.stream, _CREDIT_MESSAGES - call.stream.credit_messages, 0)
+        if head.get(_PROGRESS_METADATA) == "true":
+            self._progress_due[token] = now + _PROGRESS_SECONDS
+
+    def wake_at(self) -> float:
+        return next(iter(self._progress_due.values())) if self._progress_due else float("inf")
+
+    def advance(self, now: float) -> None:
+        """Request progress for the call that has been due the longest, unless it has requests waiting."""
+        if self.wake_at() > now:
+            return
+        token = self._progress_due.popitem(last=False)[0]
+        self._progress_due[token] = now + _PROGRESS_SECONDS
+        stream = self._calls[token].stream
+        if stream.is_open and not stream.held_bytes:
+            self.watches.request(stream, WatchProgressRequest(STREAM))
 
     def close(self, token: int) -> None:
         """Clean up after a call has closed."""
         call = self._calls.pop(token, None)
         if call is not None:
+            self._progress_due.pop(token, None)
             self.watches.close(call)
 
     def end(self, token: int, status: GrpcStatus) -> None:

@@ -170,3 +170,21 @@ def test_events_are_encoded_once_for_all_watchers():
 
     # Each further watcher costs only its additional message.
     assert work_for(21) - work_for(1) == 20
+
+
+def test_only_a_call_that_asks_gets_progress_every_second():
+    stage = GrpcStage()
+    plain = watching(stage, create())
+    asking = stage.client("", (b"zetcd-progress", b"true"))
+    asking.send(create())
+    stage.run()
+    asking.read()
+    for revision in (2, 3):
+        stage.store([PutRequest(b"elsewhere")])
+        stage.run()
+        assert asking.read() == []
+        assert stage.gateway.wake_at() <= stage.now + 1
+        stage.now += 1
+        stage.run()
+        assert [each[1:] for each in asking.read()] == [(-1, revision, ())]
+    assert plain.read() == []
