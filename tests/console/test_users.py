@@ -87,12 +87,12 @@ def test_an_expired_token_keeps_what_was_typed(page, node, root):
     page.get_by_role("textbox", name="Value").fill("typed")
     # Changing the password invalidates the user's token.
     root.user_change_password(NAME, "pw")
-    press(page, "Save")
-    expect(page.get_by_text("Your sign-in has expired.")).to_be_visible()
-    press(page, "Cancel")
+    expect(page.get_by_text("Sign in again to return to this page.")).to_be_visible()
+    expect(page.get_by_role("textbox", name="Value")).to_have_count(0)
+    page.locator("main").get_by_role("button", name="Sign in").click()
+    sign_in(page, NAME, "pw")
     expect(page.get_by_role("textbox", name="Value")).to_have_value("typed")
     press(page, "Save")
-    sign_in(page, NAME, "pw")
     expect(page.locator(".value")).to_have_text("typed")
     assert root.get(b"team/own/a").kvs[0].version == 2
 

@@ -10,11 +10,14 @@ Invariants
       the content security policy blocks every API that parses HTML.
     - Binary data is represented as strings with one character per byte. ``bytes.js`` converts these to human-readable
       text.
+    - A view's time is set only when its data arrives. A view that is not current says so.
+    - Without a valid token, ``main.js`` keeps the page off the screen, and nothing polls or watches for it.
     - Every write is conditional on the key's revision and is never retried by the console.
 
 Files
     ``main.js`` renders the header and routes to one of the pages: ``overview.js`` (with ``charts.js``), ``keys.js``
     (with ``key.js``), ``sizes.js``, ``watch.js``, ``leases.js`` or ``top.js``. ``search.js`` implements key search.
+    ``live.js`` tracks whether a view is current, and ``feed.js`` follows a watch through interruptions.
     ``verdict.js`` displays problems in a banner and renders suggested actions as links. ``api.js`` makes API calls, and
     ``session.js`` handles login and permissions. ``value.js`` displays values, ``kubernetes.js`` decodes objects using
     ``kubernetes.json``, and ``diff.js`` implements line-based diff and merge. ``editor.js`` is the value editor,

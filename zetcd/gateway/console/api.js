@@ -6,6 +6,8 @@ const NEEDS_USER = /invalid auth token|user name is empty|revision of auth store
 // gRPC status codes for which a write may have been applied: canceled, unknown, deadline exceeded, internal and
 // unavailable.
 const AMBIGUOUS = new Set([1, 2, 4, 13, 14]);
+// The statuses with which a proxy reports that it cannot reach the member.
+const UNREACHABLE = new Set([502, 503, 504]);
 const NO_LEADER = "etcdserver: no leader";
 
 // The console's event bus. The events are `session` (the session changed), `signed-in` (a user signed in), `changed`
@@ -30,8 +32,8 @@ export class CallError extends Error {
 }
 
 /** Sends a POST request, and returns the response once its headers arrive. */
-export async function post(path, body, { signal, needsLeader, isAnonymous = false }) {
-  const headers = { "Content-Type": "application/json" };
+export async function post(path, body, { signal, needsLeader, isAnonymous = false, metadata = {} }) {
+  const headers = { "Content-Type": "application/json", ...metadata };
   // Avoid the Authorization header, because a proxy may be using it.
   if (credentials.token && !isAnonymous) headers["Grpc-Metadata-Token"] = credentials.token;
   if (needsLeader) headers["Grpc-Metadata-Hasleader"] = "true";
@@ -44,7 +46,9 @@ export async function post(path, body, { signal, needsLeader, isAnonymous = fals
     const parsed = JSON.parse(text);
     failure = parsed.error?.message ? parsed.error : parsed;
   } catch {
-    failure = { message: text.trim().slice(0, 300), code: response.status < 500 ? 3 : 2 };
+    const isPage = response.headers.get("Content-Type")?.includes("html");
+    const code = UNREACHABLE.has(response.status) ? 14 : response.status < 500 ? 3 : 2;
+    failure = { message: isPage ? "" : text.trim().slice(0, 300), code };
   }
   const message = [failure.message || `HTTP ${response.status}`, failure.hint].filter(Boolean);
   throw new CallError(message.join(": "), failure.code ?? 2);

@@ -2,7 +2,7 @@
 
 import { button, dialog, field, fill, form, h, input } from "./dom.js";
 import { clock, number, time } from "./format.js";
-import { readOverview } from "./overview.js";
+import { readOverview } from "./verdict.js";
 
 const AGO = /^(\d{1,6}) ?(s|m|min|h|d)(?: ago)?$/i;
 const UNIT_SECONDS = { s: 1, m: 60, min: 60, h: 3600, d: 86400 };

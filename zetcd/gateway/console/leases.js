@@ -2,8 +2,9 @@
 
 import { attempt, read } from "./api.js";
 import { address, fromBase64, shortName } from "./bytes.js";
-import { Region, button, command, fill, h, table } from "./dom.js";
-import { UNKNOWN, counted, duration, leaseName, number, time } from "./format.js";
+import { command, fill, form, h, input, table } from "./dom.js";
+import { UNKNOWN, counted, duration, leaseName, number } from "./format.js";
+import { Snapshot } from "./live.js";
 import { explainer, session } from "./session.js";
 
 const PAGE_LEASES = 50;
@@ -77,26 +78,50 @@ async function leaseView(id, signal) {
   ];
 }
 
+/** Converts a hexadecimal id, as zetcdctl prints it, to the API's decimal form. Returns null if it is not an id. */
+function fromHex(text) {
+  const [, sign, digits] = /^(-?)(?:0x)?0*([1-9a-f][\da-f]{0,15})$/i.exec(text.trim()) ?? [];
+  return digits ? String(BigInt.asIntN(64, BigInt(`0x${digits}`) * (sign ? -1n : 1n))) : null;
+}
+
+/** Returns the id in a URL. The console's links are decimal, and any other id is read as hexadecimal. */
+const idOf = (text) =>
+  /^-?[1-9]\d{0,18}$/.test(text) && BigInt.asIntN(64, BigInt(text)) === BigInt(text) ? text : fromHex(text);
+
+const notAnId = (text) =>
+  h(
+    "p.empty",
+    h("code", text.slice(0, 100)),
+    " is not a lease id. Enter up to 16 hexadecimal digits, as zetcdctl prints them.",
+  );
+
 export function leasesPage(left) {
-  const body = new Region(h("div.stack"), explainer("The leases"));
-  const age = h("span.small.soft");
-  const checked = (id) => (/^-?[1-9]\d{0,18}$/.test(id) ? id : undefined);
+  const body = new Snapshot("Leases", explainer("The leases"), () => show(shown), left);
+  const box = input({
+    type: "search",
+    class: "mono",
+    placeholder: "Lease id, as zetcdctl prints it",
+    "aria-label": "Lease id",
+  });
   let shown = {};
   function show(parameters) {
-    const [id, start] = [parameters.id, parameters.start].map(checked);
+    const [id, start] = [parameters.id, parameters.start].map((text) => (text && idOf(text)) || undefined);
     shown = parameters;
-    fill(age, "as of ", time(Math.floor(Date.now() / 1000)));
-    body.load((signal) => (id ? leaseView(id, signal) : listView(start, signal)));
+    if (parameters.id && !id) refuse(parameters.id);
+    else body.load((signal) => (id ? leaseView(id, signal) : listView(start, signal)));
   }
-  left.onabort = () => body.stop();
-  const top = h(
-    "div.row.between",
-    h("h1", "Leases"),
-    h(
-      "div.row",
-      age,
-      button("Refresh", () => show(shown)),
-    ),
-  );
-  return { element: h("div.stack.narrow", top, body.element), show };
+  function refuse(text) {
+    body.stop();
+    body.replace(notAnId(text));
+  }
+  function find() {
+    const text = box.value.trim();
+    const id = fromHex(text);
+    if (text && !id) return refuse(text);
+    const hash = address("leases", { id });
+    if (hash === location.hash) show(shown);
+    else location.hash = hash;
+  }
+  const finder = form("form.row.finder", find, box, h("button.plain", "Find"));
+  return { element: h("div.stack.narrow", body.heading, finder, body.element), show };
 }

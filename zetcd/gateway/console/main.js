@@ -8,16 +8,16 @@ import { button, fill, h, patch } from "./dom.js";
 import { keysPage } from "./keys.js";
 import { leasesPage } from "./leases.js";
 import { overviewPage } from "./overview.js";
-import { loadPermissions, session, setEditing, signIn, signOut } from "./session.js";
+import { isLocked, loadPermissions, lockView, session, setEditing, signIn, signOut } from "./session.js";
 import { sizesPage } from "./sizes.js";
 import { topPage } from "./top.js";
 import { verdictBanner } from "./verdict.js";
 import { watchPage } from "./watch.js";
 
 // Each page factory takes a signal that is aborted when the user leaves the page. It returns the page's element and
-// a `show(parameters)` function.
+// a `show(parameters)` function. A public page shows only what anybody may see while nobody is signed in.
 const PAGES = new Map([
-  ["", { title: "Overview", make: overviewPage }],
+  ["", { title: "Overview", make: overviewPage, isPublic: true }],
   ["keys", { title: "Keys", make: keysPage }],
   ["sizes", { title: "Sizes", make: sizesPage }],
   ["watch", { title: "Watch", make: watchPage }],
@@ -27,6 +27,8 @@ const PAGES = new Map([
 const root = document.documentElement;
 const header = document.querySelector("header");
 const localCopy = h("div", { role: "status" });
+const main = document.querySelector("main");
+const banner = verdictBanner();
 let current = null;
 
 function switchTheme() {
@@ -65,6 +67,20 @@ function drawHeader() {
   );
 }
 
+/** Shows the page, or takes it off the screen while the tab is locked. It keeps the user's input meanwhile. */
+function drawMain() {
+  const isCovered = isLocked() && (session.isPaused || !PAGES.get(current.name).isPublic);
+  // The Overview page shows the full verdict, so it needs no banner.
+  const alerts = (current.name || isCovered) && banner;
+  if (isLocked())
+    for (const each of document.querySelectorAll("dialog")) each.querySelector(".sign-in") || each.close();
+  const state = [isLocked(), session.isPaused, session.user].join();
+  if (state === current.drawn) return;
+  current.drawn = state;
+  if (isCovered) fill(main, alerts, h("div.stack.narrow", h("h1", PAGES.get(current.name).title), lockView()));
+  else fill(main, alerts, !isLocked() && [notice, localCopy], current.element);
+}
+
 function route() {
   const [wanted, parameters] = parseAddress(location.hash);
   const name = PAGES.has(wanted) ? wanted : "";
@@ -75,15 +91,13 @@ function route() {
     document.title = `${title} · zetcd`;
     current = { name, controller, ...make(controller.signal) };
     fill(localCopy);
-    // The Overview page shows the full verdict, so it needs no banner.
-    const banner = name && verdictBanner(controller.signal);
-    fill(document.querySelector("main"), banner, notice, localCopy, current.element);
+    drawMain();
     drawHeader();
   }
   current.show(parameters);
 }
 
-listen("session", drawHeader);
+listen("session", () => current && [drawHeader(), drawMain()]);
 listen("local", (isLocal) => {
   const text = "This read was not confirmed by a leader. You are seeing this member's local data, which may be stale.";
   patch(localCopy, isLocal && h("p.banner.warn", text));

@@ -1,25 +1,19 @@
 // The Overview page: the health verdict, the members, charts of the last hour, and events.
 
-import { attempt, credentials, listen } from "./api.js";
+import { listen } from "./api.js";
 import { chart } from "./charts.js";
 import { button, command, h, patch, table } from "./dom.js";
 import { UNKNOWN, clock, duration, known, listed, milliseconds, number, rate, size, time } from "./format.js";
-import { expire, session, signIn } from "./session.js";
-import { TONES, stepView } from "./verdict.js";
+import { Freshness, repeat } from "./live.js";
+import { isLocked, session, signIn } from "./session.js";
+import { TONES, readOverview, stepView } from "./verdict.js";
 
-const POLL_MS = 5000;
 const SOON_MS = 1000;
-// Stop polling after the tab has been idle for this long, because each poll renews the auth token.
-const IDLE_MS = 30 * 60_000;
+const ANSWER_SECONDS = 4;
 const EVENTS_SHOWN = 8;
 const ARCHIVE_LATE_SECONDS = 60;
 const SEVERITIES = { critical: ["bad", "Critical"], warning: ["warn", "Warning"], note: ["soft", "Note"] };
 const ABSENT = ["missing", "foreign", "unstarted"];
-
-export async function readOverview(since, signal) {
-  const response = await attempt("zetcd/overview", { since }, { signal, seconds: 4 });
-  return JSON.parse(response.overview);
-}
 
 const label = (member) => member?.name || member?.id || UNKNOWN;
 const byId = (overview, id) => overview.verdict.members.find((each) => each.id === id);
@@ -221,58 +215,49 @@ function bodyView(overview, view) {
 }
 
 function pageView(view) {
-  const { overview, failure, isIdle } = view;
-  if (!failure && !isIdle) return overview && [verdictView(overview.verdict), h("div", bodyView(overview, view))];
-  const old = overview ? `The data below was last updated at ${clock(overview.time)}.` : "";
-  let top = headline("warn", "Paused.", `This tab has been inactive for 30 minutes. ${old}`);
-  if (failure) {
-    const advice = h("p", "Open the console on another member, or run ", command("zetcdctl status"));
-    top =
-      failure.code === 14
-        ? headline("warn", "This member is not responding.", `Write availability is unknown. ${old}`, advice)
-        : headline("warn", "The overview could not be read.", `${failure.message}. ${old}`, advice);
-  }
+  const { overview, freshness } = view;
+  const { problem, time: updated } = freshness;
+  if (!problem) return overview && [verdictView(overview.verdict), h("div", bodyView(overview, view))];
+  const old = overview ? `The data below was last updated at ${clock(updated)}.` : "";
+  const advice = h("p", "Open the console on another member, or run ", command("zetcdctl status"));
+  let top = headline("warn", "Updating…", old);
+  if (problem.code === 14) {
+    top = headline("warn", "This member is not responding.", `Write availability is unknown. ${old}`, advice);
+  } else if (problem.code)
+    top = headline("warn", "The overview could not be read.", `${problem.message}. ${old}`, advice);
   return [top, overview && h("div.stale", bodyView(overview, view))];
 }
 
-/** Fetches the overview and returns the delay until the next poll, in milliseconds. */
+/** Fetches the overview, and returns whether it lacks details that the next one should have. */
 async function refresh(view, signal) {
   const before = view.overview?.verdict.seen_by;
-  const overview = await readOverview(view.points.at(-1)?.[0] ?? 0, signal);
+  const overview = await readOverview(view.points.at(-1)?.[0] ?? 0, signal, ANSWER_SECONDS);
+  // Discard a response that was on its way when the tab was locked.
+  if (isLocked() && !overview.needs_user) return true;
   // Behind a load balancer, the response may come from another member that has different chart data.
   const isOther = before && overview.verdict.seen_by && before !== overview.verdict.seen_by;
   const points = isOther ? [] : [...view.points, ...overview.points];
-  view.set({ overview, failure: null, failures: 0, points: points.filter(([at]) => at > overview.time - 3600) });
-  if (overview.needs_user && (credentials.token || !session.needsUser)) expire();
+  Object.assign(view, { overview, failures: 0, points: points.filter(([at]) => at > overview.time - 3600) });
+  view.freshness.confirm();
   const lacksDetails = overview.details.length < overview.verdict.members.length && !overview.needs_user;
-  return lacksDetails && ++view.quickPolls < 4 ? SOON_MS : POLL_MS;
+  return lacksDetails && ++view.quickPolls < 4;
 }
 
 export function overviewPage(left) {
   const element = h("div.overview");
-  const view = { points: [], failures: 0, quickPolls: 0 };
+  const view = { points: [], failures: 0, quickPolls: 0, freshness: new Freshness(() => view.set({})) };
   view.set = (changes) => patch(element, pageView(Object.assign(view, changes)));
-  let timer;
-  let isPolling = false;
 
   async function poll() {
-    if (isPolling || left.aborted || document.hidden) return;
-    clearTimeout(timer);
-    view.isIdle = !!credentials.token && Date.now() > session.lastInput + IDLE_MS;
-    if (view.isIdle) return view.set({});
-    isPolling = true;
-    const wait = await refresh(view, left).catch((failure) => {
-      if (failure.needsUser) expire();
-      else if (++view.failures > 1) view.set({ failure });
-      return view.failures > 1 ? POLL_MS : SOON_MS;
+    if (session.isPaused) return;
+    const isSoon = await refresh(view, left).catch((failure) => {
+      if (++view.failures > 1) view.freshness.fail(failure);
+      return view.failures < 2;
     });
-    isPolling = false;
-    timer = setTimeout(poll, wait);
+    return isSoon ? SOON_MS : undefined;
   }
 
-  const options = { signal: left };
-  listen("signed-in", poll, left);
-  document.addEventListener("visibilitychange", poll, options);
-  for (const type of ["pointerdown", "keydown"]) addEventListener(type, () => view.isIdle && poll(), options);
-  return { element, show: poll };
+  const forget = () => isLocked() && !view.overview?.needs_user && view.set({ overview: null, points: [] });
+  listen("session", forget, left);
+  return { element, show: repeat(poll, left) };
 }

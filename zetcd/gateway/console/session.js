@@ -5,6 +5,8 @@ import { fromBase64, nameOf, prefixEnd } from "./bytes.js";
 import { button, confirmed, dialog, field, fill, form, h, input } from "./dom.js";
 
 const EDITING_IDLE_MS = 15 * 60_000;
+// After this long without input, the tab stops using its token, because each use renews it.
+const IDLE_MS = 30 * 60_000;
 
 export const session = {
   /** The member's console setting, either "read" or "edit". */
@@ -16,13 +18,32 @@ export const session = {
   /** The permissions granted by the user's roles, or null if they are unrestricted or unknown. */
   permissions: null,
   lastInput: Date.now(),
+  /** Whether the tab has stopped checking that its user still exists. It stays set until the next check. */
+  isPaused: false,
 };
+// The user whose data this tab has loaded. Unlike `session.user`, only a reload clears it.
+let owner = session.user;
 credentials.token = sessionStorage.getItem("token") ?? "";
 credentials.renew = () => signIn();
 
-for (const type of ["pointerdown", "keydown"]) {
-  addEventListener(type, () => (session.lastInput = Date.now()), true);
+export const isIdle = () => Boolean(credentials.token) && Date.now() > session.lastInput + IDLE_MS;
+
+/** Returns whether the tab must neither show nor request a user's data. */
+export const isLocked = () => session.isPaused || (session.needsUser && !credentials.token);
+
+export function setPaused(isPaused) {
+  if (isPaused === session.isPaused) return;
+  session.isPaused = isPaused;
+  announce("session");
 }
+
+function noteInput() {
+  const wasIdle = isIdle();
+  session.lastInput = Date.now();
+  if (wasIdle) announce("active");
+}
+
+for (const type of ["pointerdown", "keydown", "wheel"]) addEventListener(type, noteInput, true);
 setInterval(() => {
   if (session.isEditing && Date.now() > session.lastInput + EDITING_IDLE_MS) setEditing(false);
 }, 10_000);
@@ -48,17 +69,45 @@ function setToken(token) {
 
 /** Discards a token that the member has rejected. */
 export function expire() {
-  session.needsUser = true;
+  Object.assign(session, { needsUser: true, isPaused: false });
   setToken("");
   announce("session");
 }
 
-/** Discards the token and reloads the page to clear any data that it has loaded. */
+/** Records whether the member requires a user for a request that was sent with `token`. */
+export function noteAccess(token, needsUser) {
+  if (token !== credentials.token) return;
+  if (needsUser) {
+    if (token || !session.needsUser) expire();
+  } else if (!token && session.needsUser) {
+    // Authentication has been disabled.
+    Object.assign(session, { needsUser: false, user: "", permissions: null });
+    setToken("");
+    announce("session");
+  }
+}
+
+// Each sign-out changes a mark that all tabs share. A tab is signed in only while the mark is the same as at its
+// sign-in, so a tab that was frozen or closed at the time is signed out too.
+const markName = () => `signed-out:${session.user}`;
+const mark = () => localStorage.getItem(markName()) ?? "";
+
+/** Signs the user out of every tab. */
 export function signOut() {
+  localStorage.setItem(markName(), String(Math.random()));
+  followSignOut();
+}
+
+function followSignOut() {
+  if (!session.user || mark() === (sessionStorage.getItem("mark") ?? "")) return;
   session.user = "";
-  setToken("");
+  // Lock the tab first, because the user can refuse the reload if an edit is unsaved.
+  expire();
   location.reload();
 }
+
+for (const type of ["storage", "pageshow", "visibilitychange"]) addEventListener(type, followSignOut);
+followSignOut();
 
 let signingIn = null;
 
@@ -79,20 +128,25 @@ function signInForm(close) {
       const body = { name: name.value, password: password.value };
       const { token } = await attempt("auth/authenticate", body, { needsLeader: true });
       session.user = body.name;
+      sessionStorage.setItem("mark", mark());
       setToken(token);
     } catch (error) {
       return fill(problem, signInProblem(error));
     }
     // Reload so that the new user cannot see data that the previous user loaded.
-    if (before && before !== session.user) return location.reload();
+    if (owner && owner !== session.user) {
+      credentials.token = "";
+      return location.reload();
+    }
+    owner = session.user;
     await loadPermissions();
     close(true);
     announce("signed-in");
   }
   return form(
-    "form.stack",
+    "form.stack.sign-in",
     submit,
-    before && h("p", "Your sign-in has expired. Your input has been preserved."),
+    before && h("p", "Your sign-in has expired or was revoked. Your input has been preserved."),
     field("User", name),
     field("Password", password),
     problem,
@@ -151,8 +205,15 @@ function denial() {
   return ["Your roles do not allow this.", readable.length > 0 && [" You may read:", ranges]];
 }
 
+/** Returns what a locked tab shows in place of its page. */
+export function lockView() {
+  if (session.isPaused) return h("p.empty", "This tab has been inactive for 30 minutes. Click to show the page again.");
+  const text = session.user ? "Sign in again to return to this page. " : "This cluster requires authentication. ";
+  return h("p.empty", text, button("Sign in", signIn));
+}
+
 function signInHint(again) {
-  const hint = h("p.empty", "This cluster requires authentication. ", button("Sign in", signIn));
+  const hint = lockView();
   listen("signed-in", () => hint.isConnected && again());
   return hint;
 }

@@ -2,9 +2,10 @@
 
 import { read } from "./api.js";
 import { address, fromBase64, shortName } from "./bytes.js";
-import { Region, button, fill, h, table } from "./dom.js";
-import { counted, number, size, time } from "./format.js";
+import { fill, h, table } from "./dom.js";
+import { counted, number, size } from "./format.js";
 import { SEPARATORS, crumbs } from "./keys.js";
+import { Snapshot } from "./live.js";
 import { progress } from "./search.js";
 import { explainer, session } from "./session.js";
 
@@ -106,26 +107,22 @@ function tools({ prefix, separator, sep, link }) {
 }
 
 export function sizesPage(left) {
-  const body = new Region(h("div.stack"), explainer("The sizes"));
-  const [age, path, more] = [h("span.small.soft"), h("nav.crumbs", { "aria-label": "Prefix" }), h("div.row")];
+  const body = new Snapshot("Sizes", explainer("The sizes"), () => show(shown), left);
+  const [path, more] = [h("nav.crumbs", { "aria-label": "Prefix" }), h("div.row")];
   let shown = {};
   function show(parameters) {
     const [place, focused] = [placeOf(parameters), document.activeElement];
     shown = parameters;
-    fill(age, "as of ", time(Math.floor(Date.now() / 1000)));
     fill(path, crumbs(place));
     fill(more, tools(place));
-    fill(body.element, h("progress", { "aria-label": "Progress" }), h("p.small.soft", "Calculating sizes…"));
+    body.replace(h("progress", { "aria-label": "Progress" }), h("p.small.soft", "Calculating sizes…"));
     // The focused link was removed, so move the focus.
     if (!focused.isConnected) path.lastChild.focus();
     const report = (total, keysLeft) => {
       const text = `${counted(total.keys, "key")} and ${size(sizeOf(total))} so far`;
-      fill(body.element, progress(total.keys, keysLeft, text));
+      body.replace(progress(total.keys, keysLeft, text));
     };
     body.load(async (signal) => sizesView(await readSizes(place, signal, report), place));
   }
-  left.onabort = () => body.stop();
-  const refresh = button("Refresh", () => show(shown));
-  const top = h("div.row.between", h("h1", "Sizes"), h("div.row", age, refresh));
-  return { element: h("div.stack.narrow.sizes", top, h("div.row.between", path, more), body.element), show };
+  return { element: h("div.stack.narrow.sizes", body.heading, h("div.row.between", path, more), body.element), show };
 }

@@ -1,15 +1,13 @@
 // The Top page, which shows who has used the cluster in the last minute and suggests a limit.
 
-import { call, listen } from "./api.js";
+import { call, credentials } from "./api.js";
 import { fromBase64 } from "./bytes.js";
 import { h, keyName, patch, table } from "./dom.js";
 import { listed, number, rate, size } from "./format.js";
-import { explainer, session } from "./session.js";
+import { Freshness, repeat } from "./live.js";
+import { explainer, isLocked } from "./session.js";
 import { stepView } from "./verdict.js";
 
-const POLL_MS = 5000;
-// Stop polling when the user is idle, because polling would otherwise keep the token valid indefinitely.
-const IDLE_MS = 30 * 60_000;
 const COLUMNS = ["Calls", "Rate", "Received", "Sent", "Watchers", "Backlog", "Behind"];
 const explain = explainer("The load");
 
@@ -30,7 +28,7 @@ const cells = (name, row, seconds) => [
   number(row.revisions_behind),
 ];
 
-function topView({ seconds, members, missing, total, users, addresses, prefixes, advice, load_advice: loadAdvice }) {
+function topView({ seconds, members, missing, total, users, addresses, prefixes }) {
   const tables = Object.entries({ User: users, Address: addresses, Prefix: prefixes });
   const rowsOf = (rows) => rows.map((row) => cells(label(row), row, seconds));
   return [
@@ -42,35 +40,45 @@ function topView({ seconds, members, missing, total, users, addresses, prefixes,
     missing.map(({ text }) => h("p.banner.warn", text)),
     table("Total", ["Cluster", ...COLUMNS], 1, [cells("total", total, seconds)]),
     tables.map(([title, rows]) => rows.length > 0 && table(title, [title, ...COLUMNS], 1, rowsOf(rows))),
-    [loadAdvice, advice].map((step) => step && h("p", stepView(step))),
   ];
 }
 
+/** Updates the suggestions, except while the user has selected one of them to copy it. */
+function drawAdvice(element, note, { load_advice: loadAdvice, advice }) {
+  const steps = [loadAdvice, advice].map((step) => step && h("p", stepView(step)));
+  const isSelected = !getSelection().isCollapsed && element.contains(getSelection().anchorNode);
+  const isHeld = isSelected && h("div", steps).textContent !== element.textContent;
+  patch(note, isHeld && "This suggestion is from earlier numbers. It stays for as long as it is selected.");
+  if (!isHeld) patch(element, steps);
+}
+
 export function topPage(left) {
-  const body = h("div.stack.top", h("p.empty", "Querying the members…"));
-  let timer;
-  let isPolling = false;
+  const numbers = h("div.stack.top", h("p.empty", "Querying the members…"));
+  const [advice, note] = [h("div.stack.top"), h("p.small.warn")];
+  const body = h("div.stack.top", numbers, advice, note);
+  const freshness = new Freshness(() => freshness.mark(body));
+  // The token that lacks the root role. Do not repeat a denied request, because each one is logged.
+  let denied = null;
+  let hasAsked = false;
 
   async function poll() {
-    clearTimeout(timer);
-    if (left.aborted) return;
-    timer = setTimeout(poll, POLL_MS);
-    // Do not redraw while the user has selected text to copy.
-    const isSelected = !getSelection().isCollapsed && body.contains(getSelection().anchorNode);
-    if (isPolling || document.hidden || isSelected) return;
-    if (session.user && Date.now() > session.lastInput + IDLE_MS) {
-      return patch(body, h("p.empty", "Paused while this tab is inactive."));
-    }
-    isPolling = true;
+    // A page that is opened in a locked tab makes one request, which asks the user to sign in.
+    if (denied === credentials.token || (isLocked() && hasAsked)) return;
+    hasAsked = true;
     try {
-      patch(body, topView(JSON.parse((await call("zetcd/top", {}, { signal: left })).top)));
+      const top = JSON.parse((await call("zetcd/top", {}, { signal: left })).top);
+      patch(numbers, topView(top));
+      drawAdvice(advice, note, top);
+      freshness.confirm();
     } catch (error) {
-      if (error.needsUser || error.isDenied) clearTimeout(timer);
-      patch(body, error.isDenied ? h("p.empty", "This page requires the root role.") : explain(error, poll));
+      if (error.isDenied) denied = credentials.token;
+      if (freshness.time && !error.isDenied) return freshness.fail(error);
+      freshness.clear();
+      for (const each of [advice, note]) patch(each);
+      patch(numbers, error.isDenied ? h("p.empty", "This page requires the root role.") : explain(error, poll));
     }
-    isPolling = false;
   }
 
-  listen("signed-in", poll, left);
-  return { element: h("div.stack.narrow", h("h1", "Top"), body), show: poll };
+  const heading = h("div.row.between", h("h1", "Top"), freshness.age);
+  return { element: h("div.stack.narrow", heading, freshness.warning, body), show: repeat(poll, left) };
 }

@@ -1,10 +1,11 @@
 // Displays the health verdict as a banner on every page while there is a problem, and renders its advice with links
-// to the relevant pages.
+// to the relevant pages. The request for the verdict also checks that the tab's user still exists.
 
-import { attempt } from "./api.js";
+import { attempt, credentials, listen } from "./api.js";
 import { command, h, patch } from "./dom.js";
+import { repeat } from "./live.js";
+import { isIdle, noteAccess, setPaused } from "./session.js";
 
-const POLL_MS = 5000;
 export const TONES = { healthy: "good", warning: "warn", "at-risk": "bad", unavailable: "bad", unknown: "warn" };
 // Maps commands to their equivalent console pages.
 const PAGES = new Map([
@@ -13,8 +14,6 @@ const PAGES = new Map([
   ["zetcdctl top", ["top", "Top"]],
 ]);
 const SILENT = { status: "unknown", summary: "Cannot get this member's health. This page may be out of date." };
-// The most recent verdict, cached so that the next page can show it immediately.
-let last = null;
 
 /**
  * Renders one recommended action. If the console has a page that is equivalent to the suggested command, links to that
@@ -27,14 +26,19 @@ export function stepView(step) {
   return [text, step.command && [" ", title ? h("a", { href: `#/${name}` }, title) : command(step.command)]];
 }
 
-/**
- * Fetches the verdict, which requires no authentication. The token is omitted because sending it would keep it valid
- * for as long as the tab is open.
- */
-async function readVerdict(signal) {
-  const body = { since: Math.floor(Date.now() / 1000) };
-  const response = await attempt("zetcd/overview", body, { signal, isAnonymous: true });
-  return JSON.parse(response.overview).verdict;
+/** Fetches the overview, and locks the tab if the member no longer accepts its token. An idle tab sends no token. */
+export async function readOverview(since, signal, seconds) {
+  const [token, isAnonymous] = [credentials.token, isIdle()];
+  try {
+    const response = await attempt("zetcd/overview", { since }, { signal, isAnonymous, seconds });
+    const overview = JSON.parse(response.overview);
+    if (!isAnonymous) noteAccess(token, overview.needs_user);
+    return overview;
+  } catch (error) {
+    if (!error.needsUser || !token) throw error;
+    noteAccess(token, true);
+    return readOverview(since, signal, seconds);
+  }
 }
 
 function bannerView({ status, summary, findings = [] }) {
@@ -43,16 +47,17 @@ function bannerView({ status, summary, findings = [] }) {
   return h(`p.banner.${TONES[status] ?? "warn"}`, h("span", text), " ", h("a", { href: "#/" }, "See what to do"));
 }
 
-/** Returns a banner that displays the latest verdict and updates until the user leaves the page. */
-export function verdictBanner(left) {
-  const element = h("div.alerts", { "aria-live": "polite" }, last && bannerView(last));
-  async function poll() {
-    const verdict = document.hidden ? last : await readVerdict(left).catch(() => SILENT);
-    if (left.aborted) return;
-    last = verdict;
-    patch(element, last && bannerView(last));
-    setTimeout(poll, POLL_MS);
+/** Returns a banner that displays the latest verdict for as long as the tab is open. */
+export function verdictBanner() {
+  const element = h("div.alerts", { "aria-live": "polite" });
+  async function check() {
+    if (document.hidden && !credentials.token) return;
+    const wasIdle = isIdle();
+    if (wasIdle) setPaused(true);
+    const { verdict } = await readOverview(Math.floor(Date.now() / 1000)).catch(() => ({ verdict: SILENT }));
+    if (!wasIdle) setPaused(false);
+    patch(element, bannerView(verdict));
   }
-  poll();
+  listen("active", repeat(check, undefined, { inBackground: true }));
   return element;
 }

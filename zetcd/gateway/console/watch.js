@@ -1,41 +1,19 @@
 // The Watch page, which shows live changes to a key or prefix. It does not retain values.
 
-import { CallError, asCallError, credentials, post } from "./api.js";
-import { address, fromBase64, nameOf, parseName, prefixEnd, shortName } from "./bytes.js";
+import { listen } from "./api.js";
+import { address, nameOf, parseName, shortName } from "./bytes.js";
 import { Region, button, field, fill, form, h, input, keyName, patch } from "./dom.js";
+import { Feed } from "./feed.js";
 import { counted, number, size } from "./format.js";
 import { differences, entriesAround } from "./key.js";
+import { Freshness } from "./live.js";
 import { explainer } from "./session.js";
 
 const LINES_MAX = 1000;
-const RETRY_MS = 2000;
+const GAPS_MAX = 3;
 // Pause the watch above this rate, because the output would be too fast to read and would put load on the member.
-const FLOOD = { ms: 10_000, events: 1000, bytes: 8 * 1024 * 1024 };
+const FLOOD = { ms: 10_000, events: LINES_MAX, bytes: 8 * 1024 * 1024 };
 const KINDS = { all: "Puts and deletions", NODELETE: "Puts", NOPUT: "Deletions" };
-
-async function* responses(request, signal) {
-  const response = await post("watch", { create_request: request }, { signal, needsLeader: true });
-  const reader = response.body.pipeThrough(new TextDecoderStream()).getReader();
-  for (let rest = ""; ;) {
-    const { value, done } = await reader.read();
-    if (done) return;
-    const lines = value.split("\n");
-    lines[0] = rest + lines[0];
-    rest = lines.pop();
-    for (const { result, error } of lines.map((line) => JSON.parse(line))) {
-      if (error) throw new CallError(error.message, error.code);
-      if (result.compact_revision)
-        throw new CallError(`the history before revision ${number(result.compact_revision)} is compacted`, 11);
-      if (result.canceled) throw new CallError(result.cancel_reason ?? "canceled", 9);
-      yield result;
-    }
-  }
-}
-
-function changeOf({ type, kv }) {
-  const version = type === "DELETE" ? 0 : Number(kv.version);
-  return { key: fromBase64(kv.key), revision: Number(kv.mod_revision), version, bytes: fromBase64(kv.value).length };
-}
 
 function lineView(change) {
   const { key, revision, version, bytes } = change;
@@ -80,107 +58,100 @@ function busiest(changes, prefix) {
   );
 }
 
-/**
- * A single watch. Its stream is open only while the watch is running and the tab is visible. When reopened, it resumes
- * from the revision where it left off.
- */
+/** Displays the changes of one `Feed`, whether they are current, and which ones are missing. */
 class Watch {
-  status = h("div.stack", { role: "status" });
-  lines = h("ol.lines");
-  #controller = null;
-  #isRunning = false;
+  #status = h("div.stack", { role: "status" });
+  #gaps = h("div.stack.gaps", { role: "status" });
+  #lines = h("ol.lines");
+  #removed = h("p.soft");
+  #removedCount = 0;
   #recent = { since: 0, changes: [], bytes: 0 };
+  freshness = new Freshness(() => this.freshness.mark(this.#lines));
+  elements = [this.freshness.warning, this.#gaps, this.#status, this.#removed, this.#lines];
 
-  constructor({ key, prefix = "", from, only }) {
-    this.prefix = prefix;
-    const range = key ? { key: btoa(key) } : { key: btoa(prefix || "\0"), range_end: btoa(prefixEnd(prefix)) };
-    this.request = { ...range, fragment: true, filters: ["NOPUT", "NODELETE"].filter((each) => each === only) };
-    /** The requested start revision, and the first revision that has not been fully displayed. */
-    this.first = this.next = Number(from) || 0;
+  constructor(parameters) {
+    this.parameters = parameters;
+    this.feed = new Feed(parameters, this);
   }
 
   start() {
-    this.#isRunning = true;
     this.#recent.since = 0;
-    this.follow();
-  }
-
-  /** Opens the stream if the tab is visible, and otherwise closes it. */
-  async follow() {
-    this.#controller?.abort();
-    if (!this.#isRunning || document.hidden) return;
-    const { signal } = (this.#controller = new AbortController());
-    try {
-      for await (const result of responses({ ...this.request, start_revision: this.next }, signal)) {
-        if (signal.aborted) return;
-        this.#take(result);
-      }
-    } catch (error) {
-      if (signal.aborted || !(await this.#recovers(asCallError(error)))) return;
-    }
-    setTimeout(() => signal.aborted || this.follow(), RETRY_MS);
+    this.opened();
+    this.feed.start();
   }
 
   stop(...why) {
-    this.#isRunning = false;
-    this.#controller?.abort();
-    patch(this.status, why);
+    this.feed.stop();
+    this.freshness.hold();
+    patch(this.#status, why);
   }
 
-  #say(text, label, action) {
-    return h("div.row.between", h("p", text), button(label, action));
+  #say(text, ...buttons) {
+    return h("div.row.between", h("p", text), h("div.row", buttons));
   }
 
-  #pause(text = "Paused. The watch will resume where it left off, without missing changes.", ...more) {
+  #pause(text = "Paused. The watch will resume where it left off.", ...more) {
+    const skip = () => [this.feed.skipToNow(), this.start()];
     this.stop(
-      this.#say(text, "Resume", () => this.start()),
+      this.#say(
+        text,
+        button("Resume", () => this.start()),
+        button("Skip to now", skip),
+      ),
       more,
     );
   }
 
-  async #recovers(error) {
-    if (error.code === 14) {
-      patch(
-        this.status,
-        this.#say(`Interrupted: ${error.message}. Trying again.`, "Pause", () => this.#pause()),
-      );
-      return true;
-    }
-    if (error.needsUser && (await credentials.renew())) return true;
+  opened() {
+    const text = this.feed.first ? `Watching from revision ${number(this.feed.first)}.` : "Connecting…";
+    patch(
+      this.#status,
+      this.#say(
+        text,
+        button("Pause", () => this.#pause()),
+      ),
+    );
+  }
+
+  refused(error) {
     this.stop(explainer("The changes")(error, () => this.start()));
-    return false;
   }
 
-  #take({ header, created, fragment, events = [] }) {
-    if (created) {
-      this.next ||= Number(header.revision) + 1;
-      this.first ||= this.next;
-      // Remove the lines for a partially received revision, because it will be resent in full.
-      while (this.lines.firstChild?.dataset.revision >= this.next) this.lines.firstChild.remove();
+  skipped(text) {
+    const all = this.#gaps.children;
+    this.#gaps.prepend(h("p.banner.warn", text));
+    if (all.length <= GAPS_MAX) return;
+    all[GAPS_MAX + 1]?.remove();
+    fill(all[GAPS_MAX], "Earlier revisions were skipped too.");
+  }
+
+  /** Removes all lines, because they belong to a history that the cluster no longer has. */
+  replaced() {
+    for (const each of [this.#lines, this.#gaps, this.#removed]) fill(each);
+    this.#removedCount = 0;
+  }
+
+  /** Returns how many more changes may be shown before the watch pauses. */
+  room() {
+    if (Date.now() > this.#recent.since + FLOOD.ms) this.#recent = { since: Date.now(), changes: [], bytes: 0 };
+    return FLOOD.events - this.#recent.changes.length;
+  }
+
+  add(changes) {
+    const [lines, recent] = [this.#lines, this.#recent];
+    lines.prepend(...changes.map(lineView).reverse());
+    for (; lines.children.length > LINES_MAX; this.#removedCount++) lines.lastChild.remove();
+    if (this.#removedCount) {
       patch(
-        this.status,
-        this.#say(`Watching from revision ${number(this.first)}.`, "Pause", () => this.#pause()),
+        this.#removed,
+        `The list keeps ${number(LINES_MAX)} lines, so it no longer shows the first ${counted(this.#removedCount, "change")}.`,
       );
     }
-    if (!events.length) return;
-    const changes = events.map(changeOf);
-    this.lines.prepend(...changes.slice(-LINES_MAX).map(lineView).reverse());
-    while (this.lines.children.length > LINES_MAX) this.lines.lastChild.remove();
-    const last = changes.at(-1).revision;
-    this.next = fragment ? last : last + 1;
-    if (!this.#isFlood(changes)) return;
-    this.next = last + 1;
-    const cut = fragment ? ` Revision ${number(last)} has more changes that are not shown.` : "";
-    const text = `Paused after ${counted(this.#recent.changes.length, "change")} in a few seconds.${cut} Choose a longer prefix, or resume.`;
-    this.#pause(text, busiest(this.#recent.changes, this.prefix));
-  }
-
-  #isFlood(changes) {
-    if (Date.now() > this.#recent.since + FLOOD.ms) this.#recent = { since: Date.now(), changes: [], bytes: 0 };
-    const recent = this.#recent;
-    recent.changes = recent.changes.concat(changes);
+    recent.changes.push(...changes);
     recent.bytes += changes.reduce((sum, { bytes }) => sum + bytes, 0);
-    return recent.changes.length >= FLOOD.events || recent.bytes >= FLOOD.bytes;
+    if (recent.changes.length < FLOOD.events && recent.bytes < FLOOD.bytes) return;
+    const text = `Paused in revision ${number(changes.at(-1).revision)}, after ${counted(recent.changes.length, "change")} in a few seconds. Choose a longer prefix, or resume.`;
+    this.#pause(text, busiest(recent.changes, this.parameters.prefix ?? ""));
   }
 }
 
@@ -219,14 +190,14 @@ export function watchPage(left) {
     const hint = h("p.empty", "Changes appear here as they happen, newest first. Expand one to see what changed.");
     fill(
       element,
-      h("h1", "Watch"),
+      h("div.row.between", h("h1", "Watch"), watch?.freshness.age),
       watchForm(parameters, () => show(parameters)),
-      watch ? [watch.status, watch.lines] : hint,
+      watch ? watch.elements : hint,
     );
     if (hadFocus) element.querySelector("button").focus();
     watch?.start();
   }
-  document.addEventListener("visibilitychange", () => watch?.follow(), { signal: left });
+  listen("signed-in", () => watch?.feed.isRefused && watch.start(), left);
   left.onabort = () => watch?.stop();
   return { element, show };
 }

@@ -1,0 +1,223 @@
+"""Tests that live views say when they are not current, resume where they can, and name what they skipped."""
+
+from __future__ import annotations
+
+import contextlib
+import itertools
+import json
+import re
+
+import pytest
+from playwright.sync_api import expect
+
+from tests.console.browser import press, url_of
+from tests.console.clients import put_all, zetcdctl
+from tests.integration.cluster import Cluster
+from tests.integration.snapshot_files import make_member
+from zetcd.client import Client
+
+pytestmark = pytest.mark.timeout(600)
+
+
+@contextlib.contextmanager
+def frozen(node):
+    node.freeze()
+    try:
+        yield
+    finally:
+        node.thaw()
+
+
+def watch(page, node, query):
+    page.goto(url_of(node, f"watch?{query}"))
+    expect(page.locator(".age")).to_contain_text("as of")
+
+
+def wait_for_update(page):
+    """Wait until the page has confirmed once more that it is current."""
+    expect(page.locator(".age")).not_to_have_text(page.locator(".age").inner_text())
+
+
+def test_a_quiet_watch_skips_nothing_over_a_compaction_and_a_reconnect(page, node, client):
+    watch(page, node, "prefix=quiet/")
+    client.compact([client.put(b"elsewhere").header.revision for _ in range(3)][-1])
+    # The first update may have read the cluster's revision before the writes, and the second compares with that.
+    for _ in range(3):
+        wait_for_update(page)
+    pid = node.kill_actor("etcd-gateway-0")
+    client.put(b"quiet/a")
+    node.wait_actor_back("etcd-gateway-0", pid)
+    expect(page.locator("summary")).to_contain_text(["put quiet/a"])
+    expect(page.locator(".gaps")).to_be_empty()
+
+
+def test_a_watch_resumes_after_a_compaction_and_names_the_gap(page, node, client):
+    watch(page, node, "prefix=gap/")
+    press(page, "Pause")
+    first, _, last = (client.put(b"gap/%d" % each).header.revision for each in range(3))
+    client.compact(last)
+    press(page, "Resume")
+    expect(page.locator(".gaps")).to_contain_text(f"Skipped revisions {first:,} to {last - 1:,}")
+    client.put(b"gap/3")
+    expect(page.locator("summary .mono")).to_have_text(["gap/3", "gap/2"])
+
+
+def test_a_large_revision_is_shown_in_parts_from_its_start(page, node, client):
+    put_all(client, [b"large/%04d" % each for each in range(2500)])
+    revision = client.delete_prefix(b"large/").header.revision
+    page.goto(url_of(node, f"watch?prefix=large/&from={revision}"))
+    names = page.locator("summary .mono")
+    for start in (0, 1000):
+        if start:
+            press(page, "Resume")
+        expect(names.first).to_have_text(f"large/{start + 999:04}")
+        expect(names.last).to_have_text(f"large/{start:04}")
+    expect(page.get_by_text("no longer shows the first 1,000 changes")).to_be_visible()
+    press(page, "Skip to now")
+    expect(page.locator(".gaps")).to_contain_text(f"Skipped the rest of revision {revision:,}")
+    client.put(b"large/new")
+    expect(names.first).to_have_text("large/new")
+
+
+@pytest.mark.parametrize(
+    ("status", "body"), [(502, "<h1>Bad Gateway</h1>"), (200, '{"result":{"hea'), (200, "junk\n")]
+)
+def test_a_watch_outlasts_a_failing_proxy(page, node, client, status, body):
+    page.route(
+        "**/v3/watch",
+        lambda route: route.fulfill(status=status, body=body, content_type="text/html"),
+    )
+    page.goto(url_of(node, "watch?prefix=proxy/"))
+    expect(page.locator(".outdated")).to_contain_text("Trying again")
+    client.put(b"proxy/a")
+    page.unroute("**/v3/watch")
+    expect(page.locator("summary")).to_contain_text(["put proxy/a"])
+    expect(page.locator(".outdated")).to_be_empty()
+
+
+def test_watch_and_top_say_that_their_member_hangs(page, cluster, node, client):
+    top = page.context.new_page()
+    top.goto(url_of(node, "top"))
+    expect(top.locator(".age")).to_contain_text("as of")
+    watch(page, node, "prefix=hung/")
+    with frozen(node):
+        for tab in (page, top):
+            expect(tab.locator(".outdated")).to_contain_text(re.compile("Not current.*updated at"))
+    cluster.wait_serving()
+    client.put(b"hung/a")
+    expect(page.locator("summary")).to_contain_text(["put hung/a"])
+    for tab in (page, top):
+        expect(tab.locator(".outdated")).to_be_empty()
+
+
+def test_a_watch_notices_that_only_its_stream_hangs(page, node, client):
+    # The first stream gets no response, as when a firewall has dropped its connection.
+    requests = itertools.count()
+    page.route("**/v3/watch", lambda route: next(requests) and route.continue_())
+    with page.expect_request("**/v3/watch"):
+        page.goto(url_of(node, "watch?prefix=stream/"))
+    client.put(b"stream/a")
+    expect(page.locator(".outdated")).to_contain_text("Not current")
+    expect(page.locator("summary")).to_contain_text(["put stream/a"])
+    expect(page.locator(".outdated")).to_be_empty()
+
+
+def test_a_watch_says_that_its_member_has_no_leader(page, cluster, node, client):
+    watch(page, node, "prefix=alone/")
+    with frozen(cluster.nodes[1]), frozen(cluster.nodes[2]):
+        expect(page.locator(".outdated")).to_contain_text("no leader")
+    cluster.wait_serving()
+    client.put(b"alone/a")
+    expect(page.locator("summary")).to_contain_text(["put alone/a"])
+    expect(page.locator(".outdated")).to_be_empty()
+
+
+def test_a_watch_starts_over_after_each_kind_of_restore(page, tmp_path):
+    with Cluster(tmp_path, size=1) as cluster:
+        (node,) = cluster.nodes
+        file = tmp_path / "copy.db"
+
+        def put(*keys):
+            with Client(node.endpoint, timeout=60) as client:
+                for key in keys:
+                    client.put(key)
+
+        def restore(*flags):
+            node.kill()
+            node.wipe()
+            make_member(node, "snapshot", "restore", file, *flags)
+            node.start_serving()
+
+        zetcdctl(f"--endpoints={node.endpoint}", "snapshot", "save", str(file))
+        watch(page, node, "prefix=r/")
+        put(b"r/first")
+        names = page.locator("summary .mono")
+        expect(names).to_have_text(["r/first"])
+        # The revision falls, is reused by other writes, and jumps.
+        for flags, others in ((["--bump-revision=0"], 0), (["--bump-revision=0"], 5), ([], 0)):
+            press(page, "Pause")
+            restore(*flags)
+            put(*[b"other"] * others)
+            press(page, "Resume")
+            expect(names).to_have_count(0)
+            expect(page.locator(".gaps")).to_contain_text("The cluster was restored")
+            put(b"r/new")
+            expect(names).to_have_text(["r/new"])
+
+
+def test_top_keeps_a_selected_suggestion_and_says_that_it_is_older(page, node):
+    def with_advice(route):
+        top = json.loads(route.fetch().json()["top"])
+        top["advice"] = {"text": "Set a limit:", "command": f"zetcdctl limit set {next(polls)}"}
+        route.fulfill(json={"top": json.dumps(top)})
+
+    polls = itertools.count()
+    page.route("**/zetcd/top", with_advice)
+    page.goto(url_of(node, "top"))
+    suggestion = page.locator(".top .command").last
+    suggestion.click()
+    selected = suggestion.inner_text()
+    expect(page.get_by_text("This suggestion is from earlier numbers.")).to_be_visible()
+    wait_for_update(page)
+    assert page.evaluate("getSelection().toString()").strip() == selected
+    page.get_by_role("heading", name="Top").click()
+    expect(suggestion).not_to_have_text(selected)
+    page.unroute_all(behavior="ignoreErrors")
+
+
+def test_leases_keep_their_time_until_new_numbers_arrive(page, node, client):
+    lease = client.lease_grant(600).id
+    page.clock.set_fixed_time("2030-01-01T10:00:00Z")
+    page.goto(url_of(node, f"leases?id={lease}"))
+    shown = page.locator(".age time")
+    expect(shown).to_have_attribute("datetime", "2030-01-01T10:00:00Z")
+    client.lease_revoke(lease)
+    page.clock.set_fixed_time("2030-01-01T11:00:00Z")
+    held = []
+    page.route("**/leasepage", lambda route: held.append(route))  # noqa: PLW0108 - Playwright cannot wrap a builtin
+    press(page, "Refresh")
+    expect(page.locator("[aria-busy]")).to_contain_text("Granted for")
+    expect(shown).to_have_attribute("datetime", "2030-01-01T10:00:00Z")
+    page.unroute("**/leasepage")
+    expect(page.get_by_text("This lease does not exist.")).to_be_visible()
+    expect(shown).to_have_attribute("datetime", "2030-01-01T11:00:00Z")
+
+
+@pytest.mark.parametrize("lease", [0x1234, 0x694D7A5B3C2E1F0A, -0x7B])
+def test_a_lease_is_found_by_the_id_that_zetcdctl_prints(page, node, client, lease):
+    client.lease_grant(600, lease_id=lease)
+    client.put(b"found", lease=lease)
+    (printed,) = (
+        line
+        for line in zetcdctl(f"--endpoints={node.endpoint}", "lease", "list").splitlines()[1:]
+        if int(line, 16) == lease
+    )
+    page.goto(url_of(node, "leases"))
+    for text, result in (("xyz", "xyz is not a lease id"), (printed, "To revoke it")):
+        page.get_by_label("Lease id").fill(text)
+        press(page, "Find")
+        expect(page.get_by_text(result)).to_be_visible()
+    page.goto("about:blank")
+    page.goto(url_of(node, f"leases?id={printed}"))
+    expect(page.get_by_role("link", name="found")).to_be_visible()
+    client.lease_revoke(lease)
