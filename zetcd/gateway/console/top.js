@@ -8,7 +8,7 @@ import { Freshness, repeat } from "./live.js";
 import { explainer, isLocked } from "./session.js";
 import { stepView } from "./verdict.js";
 
-const COLUMNS = ["Calls", "Rate", "Received", "Sent", "Watchers", "Backlog", "Behind"];
+const COLUMNS = ["Calls", "Rate", "Reads", "Writes", "Received", "Sent", "Watchers", "Backlog", "Behind"];
 const explain = explainer("The load");
 
 function label({ user, address, prefix }) {
@@ -17,10 +17,16 @@ function label({ user, address, prefix }) {
   return h("span.mono", prefix ? keyName(fromBase64(prefix)) : name);
 }
 
+// Members that run 0.12.0 count their calls as neither reads nor writes.
+const isPartial = ({ calls, reads = 0, writes = 0 }) => reads + writes < calls;
+const share = (count, row) => (isPartial(row) ? `${count ? `${number(count)}+` : ""}?` : number(count ?? 0));
+
 const cells = (name, row, seconds) => [
   name,
   `${row.is_estimated ? "~" : ""}${number(row.calls)}`,
   rate(row.calls / seconds),
+  share(row.reads, row),
+  share(row.writes, row),
   size(row.received_bytes),
   size(row.sent_bytes),
   number(row.watchers),
@@ -28,7 +34,7 @@ const cells = (name, row, seconds) => [
   number(row.revisions_behind),
 ];
 
-function topView({ seconds, members, missing, total, users, addresses, prefixes }) {
+function topView({ seconds, members, missing, total, users, addresses, prefixes, writer }) {
   const tables = Object.entries({ User: users, Address: addresses, Prefix: prefixes });
   const rowsOf = (rows) => rows.map((row) => cells(label(row), row, seconds));
   return [
@@ -36,7 +42,9 @@ function topView({ seconds, members, missing, total, users, addresses, prefixes 
       "p.soft",
       `Activity in the last ${seconds} s on ${listed(members) || "no member"}.`,
       total.is_estimated && " ~ marks rows that are estimated from a sample. Small ones may be missing.",
+      isPartial(total) && " ? stands for calls at members that run 0.12.0, which does not tell reads from writes.",
     ),
+    writer && h("p", writer),
     missing.map(({ text }) => h("p.banner.warn", text)),
     table("Total", ["Cluster", ...COLUMNS], 1, [cells("total", total, seconds)]),
     tables.map(([title, rows]) => rows.length > 0 && table(title, [title, ...COLUMNS], 1, rowsOf(rows))),
