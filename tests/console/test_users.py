@@ -31,6 +31,10 @@ def root(cluster):
     with Client(cluster.endpoints, timeout=60, user="root", password="pw") as client:
         yield client
         client.auth_disable()
+    with Client(cluster.endpoints, timeout=60) as client:
+        for user in ("root", NAME):
+            client.user_delete(user)
+        client.role_delete("team")
 
 
 def test_the_verdict_is_for_everybody_and_the_rest_for_users(page, node):
