@@ -11,7 +11,7 @@ from bench import experiments, tls
 from bench.curve import SETUPS, run_curve
 from bench.drivers import DriverFailed
 from bench.fsync import WITHOUT_GO, run_fsync
-from bench.guard import ROOT, RUNS_DIR, Refused, clean, interruptible, only_one
+from bench.guard import ROOT, RUNS_DIR, Refused, clean, existing_directory, interruptible, only_one
 from bench.peers.build import BuildFailed, BuildUnavailable, require_go
 from bench.report import write_report
 from bench.report.publishing import directory_of, publish
@@ -48,7 +48,7 @@ def _options(arguments: argparse.Namespace) -> Options:
         seconds=arguments.seconds,
         warmup_seconds=arguments.warmup,
         base_port=arguments.base_port,
-        runs_dir=Path(arguments.dir),
+        runs_dir=arguments.dir,
         minutes_max=arguments.minutes,
         systems=tuple(arguments.systems.split(",")),
         repeats=getattr(arguments, "repeats", 0),
@@ -166,7 +166,7 @@ def _list(_arguments: argparse.Namespace) -> int:
 
 
 def _clean(arguments: argparse.Namespace) -> int:
-    for left in clean(Path(arguments.dir)):
+    for left in clean(arguments.dir):
         print(f"removed {left}")
     return 0
 
@@ -231,7 +231,7 @@ def _add_utilities(commands: argparse._SubParsersAction) -> None:
     publishing.set_defaults(run=_publish)
     commands.add_parser("list", help="workloads and scenarios").set_defaults(run=_list)
     cleaning = commands.add_parser("clean", help="remove what an earlier run left")
-    cleaning.add_argument("--dir", default=str(RUNS_DIR))
+    cleaning.add_argument("--dir", type=existing_directory, default=RUNS_DIR)
     cleaning.set_defaults(run=_clean)
 
 
@@ -247,7 +247,8 @@ def _common(each: argparse.ArgumentParser, *, rounds: int, seconds: float, minut
     each.add_argument("--base-port", type=int, default=25_000)
     each.add_argument(
         "--dir",
-        default=str(RUNS_DIR),
+        type=existing_directory,
+        default=RUNS_DIR,
         help="where members keep their files: the disk that is measured",
     )
     each.add_argument("--output", help="directory of the report; default: bench-results/…")

@@ -8,9 +8,11 @@ leftover processes and removes their directories.
 
 from __future__ import annotations
 
+import argparse
 import contextlib
 import fcntl
 import os
+import re
 import shutil
 import signal
 import time
@@ -26,6 +28,8 @@ ROOT = Path(__file__).parents[1]
 #: The parent directory of all benchmark clusters. It is ignored by git.
 RUNS_DIR = ROOT / ".bench-runs"
 _PIDS = "pids"
+#: The name of a `Directory`. Anything else in its parent belongs to the user.
+_NAME = re.compile(r".+-\d+-\d{9,}")
 _END_SECONDS_MAX = 10.0
 #: Non-empty once Ctrl-C or SIGTERM has been received.
 _interrupted: list[bool] = []
@@ -68,6 +72,15 @@ class Directory:
         shutil.rmtree(self.path, ignore_errors=True)
 
 
+def existing_directory(text: str) -> Path:
+    """Parse ``--dir``. Creating a path that is mistyped or not mounted would measure another disk."""
+    if not text or not Path(text).is_dir():
+        raise argparse.ArgumentTypeError(
+            f"{text!r} is not a directory; create it on the disk to measure"
+        )
+    return Path(text)
+
+
 def leftovers(parent: Path = RUNS_DIR) -> list[Leftover]:
     """Return the directories and processes left over from earlier runs."""
     if not parent.is_dir():
@@ -75,7 +88,7 @@ def leftovers(parent: Path = RUNS_DIR) -> list[Leftover]:
     return [
         Leftover(path, tuple(each.pid for each in _running(path)))
         for path in sorted(parent.iterdir())
-        if path.is_dir()
+        if path.is_dir() and _NAME.fullmatch(path.name)
     ]
 
 

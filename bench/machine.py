@@ -15,10 +15,11 @@ from bench.guard import ROOT
 from bench.peers.build import BuildUnavailable, go_version
 from zetcd import __version__
 from zetcd.common.compiled import kind_of_modules
+from zetcd.runtime.files.sync_latency import median_sync_seconds
 
 
 def machine_facts(directory: Path) -> dict[str, str]:
-    """Describe this machine, including the file system of ``directory``, where members store their data."""
+    """Describe this machine, including the disk of ``directory``, where members store their data."""
     disk = shutil.disk_usage(directory)
     return {
         "processor": _processor(),
@@ -27,6 +28,7 @@ def machine_facts(directory: Path) -> dict[str, str]:
         "kernel": platform.release(),
         "system": _os_name(),
         "file system": f"{_file_system(directory)}, {disk.free / 2**30:.0f} GiB free",
+        "fsync": f"{1000 * median_sync_seconds(directory):.3g} ms",
         "load before": " ".join(f"{each:.2f}" for each in os.getloadavg()),
     }
 

@@ -17,7 +17,7 @@ from pathlib import Path
 
 from bench import builds, tls
 from bench.drivers import DriverFailed
-from bench.guard import RUNS_DIR, Refused, interruptible, only_one
+from bench.guard import RUNS_DIR, Refused, existing_directory, interruptible, only_one
 from bench.production.parts import PARTS, Plan
 from bench.production.report import blocks_of, comparison
 from bench.report.publishing import directory_of, save_blocks
@@ -42,7 +42,7 @@ def _parser() -> argparse.ArgumentParser:
     builds.add_argument(parser)
     tls.add_argument(parser)
     add("--base-port", type=int, default=25_000)
-    add("--dir", type=Path, default=RUNS_DIR, help="where members keep their files")
+    add("--dir", type=existing_directory, default=RUNS_DIR, help="where members keep their files")
     add("--output", type=Path, help="directory of the run; default: bench-results/…")
     return parser
 

@@ -71,9 +71,10 @@ def _conditions(session: Session) -> str:
         if disturbed
         else ""
     )
+    disk = f"; the disk's own fsync takes {own}" if (own := session.machine.get("fsync")) else ""
     return (
         f"3 members and {PUTS.clients} clients on {session.machine.get('cores', '?')} shared cores; "
-        f"256-byte values; at least {seconds:.3g} s per run{build}{noise}; † limited by CPU"
+        f"256-byte values; at least {seconds:.3g} s per run{disk}{build}{noise}; † limited by CPU"
     )
 
 

@@ -2,13 +2,13 @@
 
 from __future__ import annotations
 
-import csv
 import shutil
 from pathlib import Path
 
 from rich.console import Console
 from rich.table import Table as ConsoleTable
 
+from bench.report.csv_files import write_csv
 from bench.report.curve import curve_tables
 from bench.report.fsync import fsync_table
 from bench.report.manual import blocks_of
@@ -50,7 +50,7 @@ def write_report(session: Session, directory: Path) -> None:
     if fsync := fsync_table(session):
         tables.insert(0, fsync)
     for table in tables:
-        _write_csv(table, directory / f"{table.name}.csv")
+        write_csv(table, directory / f"{table.name}.csv")
     plots: dict[str, str] = {}
     remark = ""
     try:
@@ -63,13 +63,6 @@ def write_report(session: Session, directory: Path) -> None:
     print_tables(session, [fsync] if fsync else tables)
     if fsync and plots:
         print(f"\nplot: {directory / 'fsync.svg'}")
-
-
-def _write_csv(table: Table, path: Path) -> None:
-    with path.open("w", newline="") as file:
-        writer = csv.writer(file, lineterminator="\n")
-        writer.writerow(table.columns)
-        writer.writerows(table.rows)
 
 
 def print_tables(session: Session, tables: list[Table]) -> None:

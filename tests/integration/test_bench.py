@@ -61,7 +61,7 @@ def command(tmp_path: Path, *arguments: str) -> list[str]:
             str(free_base_port(_PORTS_OF_A_CLUSTER)),
         ),
         *("--repeats", "0"),
-        *("--dir", str(tmp_path / "runs"), "--output", str(tmp_path / "report")),
+        *("--dir", str(tmp_path), "--output", str(tmp_path / "report")),
     ]
 
 
@@ -84,7 +84,7 @@ def test_one_workload_runs_on_both_systems(tmp_path: Path) -> None:
         assert each.report.errors == {}
         assert each.usage.cpu_seconds
     assert "put-10" in (tmp_path / "report" / "report.html").read_text()
-    assert leftovers(tmp_path / "runs") == []
+    assert leftovers(tmp_path) == []
 
 
 @pytest.mark.timeout(2000)
@@ -195,12 +195,12 @@ def test_ctrl_c_leaves_nothing_and_reports_what_there_is(tmp_path: Path) -> None
     with subprocess.Popen(
         command(tmp_path, *arguments), stdout=subprocess.PIPE, stderr=subprocess.STDOUT, text=True
     ) as process:
-        wait_until(lambda: any(each.pids for each in leftovers(tmp_path / "runs")), "members run")
-        pids = [pid for each in leftovers(tmp_path / "runs") for pid in each.pids]
+        wait_until(lambda: any(each.pids for each in leftovers(tmp_path)), "members run")
+        pids = [pid for each in leftovers(tmp_path) for pid in each.pids]
         process.send_signal(signal.SIGINT)
         output, _ = process.communicate(timeout=100)
     assert process.returncode == 130, output
-    assert leftovers(tmp_path / "runs") == []
+    assert leftovers(tmp_path) == []
     deadline = time.monotonic() + 20
     while any(psutil.pid_exists(pid) for pid in pids):
         assert time.monotonic() < deadline, "a member outlived the benchmark"

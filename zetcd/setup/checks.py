@@ -7,12 +7,8 @@ from __future__ import annotations
 
 import ctypes
 import ipaddress
-import os
 import shutil
 import socket
-import statistics
-import tempfile
-import time
 from collections.abc import Iterator
 from enum import StrEnum
 from pathlib import Path
@@ -26,6 +22,7 @@ from zetcd.config import Config
 from zetcd.config.sections import GIB, MIB
 from zetcd.config.urls import HostPort, is_unix_socket, parse_url
 from zetcd.errors import ExitCode
+from zetcd.runtime.files.sync_latency import median_sync_seconds
 from zetcd.setup.member_config import member_address_of
 from zetcd.setup.report import SetupError, print_line
 
@@ -37,8 +34,6 @@ _DISK_QUOTA_FACTOR: Final = 7
 #: on disk.
 _MEMORY_QUOTAS: Final = 3
 _SYNC_SECONDS_GOOD: Final = 0.01
-_SYNC_SAMPLES: Final = 15
-_SYNC_TEST_SECONDS: Final = 2.0
 _CLOCK_SECONDS_GOOD: Final = 5
 _CLOCK_SECONDS_MAX: Final = 60
 #: The value that adjtimex(2) returns when the clock is not synchronized, and the size of the buffer allocated for
@@ -153,7 +148,7 @@ def _measure(config: Config, clock_offset: float) -> Measurements:
         clock_offset=clock_offset,
         memory_bytes=psutil.virtual_memory().total,
         free_bytes=shutil.disk_usage(_nearest(Path(config.data_dir))).free,
-        sync_seconds=_sync_seconds(_nearest(Path(config.wal_dir))),
+        sync_seconds=median_sync_seconds(_nearest(Path(config.wal_dir))),
     )
 
 
@@ -178,17 +173,6 @@ def why_unusable(host: str, port: int) -> str:
 
 def _nearest(path: Path) -> Path:
     return next(each for each in (path, *path.parents) if each.is_dir())
-
-
-def _sync_seconds(directory: Path) -> float:
-    samples: list[float] = []
-    with tempfile.TemporaryFile(dir=directory) as file:
-        while len(samples) < _SYNC_SAMPLES and sum(samples) < _SYNC_TEST_SECONDS:
-            os.pwrite(file.fileno(), os.urandom(4096), 0)
-            began = time.monotonic()
-            os.fdatasync(file.fileno())
-            samples.append(time.monotonic() - began)
-    return statistics.median(samples)
 
 
 def own_address(host: str) -> str:

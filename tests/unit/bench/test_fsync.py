@@ -5,8 +5,10 @@ import sys
 import msgspec
 import pytest
 
+from bench.__main__ import parser
 from bench.fsync import WORKLOADS, comparable
 from bench.guard import ROOT
+from bench.machine import machine_facts
 from bench.peers.build import BuildUnavailable, require_go
 from bench.report import write_report
 from bench.report.fsync import fsync_table
@@ -88,6 +90,19 @@ def test_the_title_counts_the_runs_that_the_machine_disturbed():
     assert "noisy" not in fsync_table(made).title
     made.measurements[0] = msgspec.structs.replace(made.measurements[0], disturbances=("steal",))
     assert "noisy in 1 of 7 runs" in fsync_table(made).title
+
+
+def test_the_title_has_the_disks_own_latency(tmp_path):
+    session = session_of({"zetcd": 100})
+    session.machine = machine_facts(tmp_path)
+    assert f"own fsync takes {session.machine['fsync']}" in fsync_table(session).title
+
+
+def test_a_missing_directory_is_refused_and_not_created(tmp_path, capsys):
+    with pytest.raises(SystemExit):
+        parser().parse_args(["fsync", "--dir", str(tmp_path / "missing")])
+    assert "missing" in capsys.readouterr().err
+    assert not (tmp_path / "missing").exists()
 
 
 def test_the_native_protocol_is_labelled_and_neither_compared_nor_published():

@@ -31,6 +31,14 @@ def test_a_directory_that_was_left_is_refused_and_can_be_cleaned(tmp_path: Path)
         assert leftovers(tmp_path) == []
 
 
+def test_the_users_own_directories_are_no_leftovers(tmp_path: Path) -> None:
+    own = [tmp_path / name for name in ("lost+found", "backup-2027-01-05")]
+    for each in own:
+        each.mkdir()
+    assert clean(tmp_path) == []
+    assert all(each.is_dir() for each in own)
+
+
 def test_processes_that_were_left_are_named_and_ended(tmp_path: Path) -> None:
     left = Directory("zetcd", tmp_path)
     with subprocess.Popen([sys.executable, "-c", "input()"], stdin=subprocess.PIPE) as process:

@@ -76,7 +76,8 @@ def test_a_report_is_a_directory_of_files(
     assert {"results.json", "report.html", "workloads.csv", "sweep.csv", "cpu.csv"} <= names
     with (tmp_path / "workloads.csv").open() as file:
         rows = list(csv.DictReader(file))
-    assert [row["to etcd"] for row in rows] == ["-", "3.50x [2.00 to 5.00]"]
+    ratios = [[row[f"to etcd{part}"] for part in ("", " least", " greatest")] for row in rows]
+    assert ratios == [["", "", ""], ["3.50", "2.00", "5.00"]]
     assert "put-100" in capsys.readouterr().out
 
 
