@@ -14,6 +14,7 @@ from tests.manual.commands import commands_in, texts_of
 ROOT = Path(__file__).parents[2]
 #: Commands and flags that do not apply to the production setup, mapped to the test that runs them instead.
 ELSEWHERE = {
+    "zetcd bench": "tests/integration/test_zetcd_bench.py",
     "zetcd local": "tests/manual/test_tutorial.py",
     "zetcd status --dir": "tests/unit/commands/test_local.py",
     "zetcd operator": "tests/kubernetes/operator/managed.py",

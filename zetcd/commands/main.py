@@ -29,6 +29,7 @@ if TYPE_CHECKING:
 #: Commands that are defined in other modules and imported on demand.
 _LAZY_COMMANDS: Final = {
     "backup": ("zetcd.commands.backup.commands", "backup_group"),
+    "bench": ("zetcd.commands.bench.command", "bench_command"),
     "check": ("zetcd.commands.check", "check_command"),
     "etcd": ("zetcd.commands.etcd.command", "etcd_command"),
     "manual": ("zetcd.commands.manual", "manual_command"),

@@ -9,26 +9,23 @@ from __future__ import annotations
 import contextlib
 import os
 import select
-import shutil
 import signal
-import socket
 import sys
-import tempfile
 import time
 from collections.abc import Callable
-from pathlib import Path
 from typing import Final
 
 import msgspec
-import psutil
 
 from zetcd.commands.local import LocalNode
-from zetcd.commands.status import local_configs
 from zetcd.commands.supervise import ACTORS
-from zetcd.config import Config
-from zetcd.config.loading import used_fallback_runtime_dir
-from zetcd.config.sections import RaftConfig
-from zetcd.runtime.lmdb.memory_directory import remove_orphans
+from zetcd.commands.temporary_nodes import (
+    kill_node,
+    signal_node,
+    temporary_directory,
+    temporary_nodes,
+    with_log,
+)
 from zetcd.runtime.processes.stop_signals import received_signals, stop_signals
 from zetcd.supervision.node_status import NodeStatus
 from zetcd.supervision.status_query import query_status
@@ -41,7 +38,6 @@ _POLL_SECONDS: Final = 0.02
 _IDLE_SECONDS: Final = 0.2
 #: The timeout for a member's status response.
 _STATUS_TIMEOUT_SECONDS: Final = 0.3
-_LOG_TAIL_CHARACTERS: Final = 2_000
 
 
 class Keeper:
@@ -76,11 +72,11 @@ class Keeper:
         self._paused.discard(command.name)
         if command.action == "pause":
             self._paused.add(command.name)
-            _signal(node, signal.SIGSTOP)
+            signal_node(node, signal.SIGSTOP)
         elif command.action == "resume":
-            _signal(node, signal.SIGCONT)
+            signal_node(node, signal.SIGCONT)
         else:
-            _kill(node)
+            kill_node(node)
         return self._start([node]) if command.action == "restart" else [node]
 
     def _start(self, nodes: list[LocalNode]) -> list[LocalNode]:
@@ -132,8 +128,7 @@ def _is_ready(status: NodeStatus) -> bool:
 
 
 def _error(node: LocalNode, text: str) -> ClusterError:
-    log = node.log_file.read_text(errors="replace")[-_LOG_TAIL_CHARACTERS:]
-    return ClusterError(f"{text}. Last log lines from {node.config.name}:\n{log}")
+    return ClusterError(with_log(text, node.config.name, node.log_file))
 
 
 def _member(node: LocalNode) -> Member:
@@ -142,90 +137,17 @@ def _member(node: LocalNode) -> Member:
     return Member(config.name, native, http, str(node.log_file))
 
 
-def _signal(node: LocalNode, number: signal.Signals) -> list[psutil.Process]:
-    """Send a signal to all of a member's processes and return them."""
-    if not node.pid:
-        return []
-    supervisor = psutil.Process(node.pid)
-    processes = [supervisor, *supervisor.children(recursive=True)]
-    for each in processes:
-        with contextlib.suppress(psutil.NoSuchProcess):
-            each.send_signal(number)
-    return processes
-
-
-def _kill(node: LocalNode) -> None:
-    """Kill a member, and wait until its files and ports are closed."""
-    # Suspend the member first, so that it cannot fork a process that SIGKILL would miss.
-    _signal(node, signal.SIGSTOP)
-    deadline = time.monotonic() + _TIMEOUT_SECONDS
-    for each in _signal(node, signal.SIGKILL):
-        with contextlib.suppress(psutil.NoSuchProcess):
-            while time.monotonic() < deadline and (
-                each.status() != psutil.STATUS_ZOMBIE or each.num_threads() > 1
-            ):
-                time.sleep(_POLL_SECONDS)
-    node.reap()
-
-
-def _remove(node: LocalNode) -> None:
-    """Kill a member and remove its sockets, which are stored elsewhere if the data directory path is long."""
-    _kill(node)
-    shutil.rmtree(
-        used_fallback_runtime_dir(node.config) or node.config.runtime_dir, ignore_errors=True
-    )
-
-
-def _reserve_address(stack: contextlib.ExitStack) -> str:
-    """Reserve a free address for a member. The reservation lasts even while the member is down.
-
-    The port is held by a socket that is bound but not listening. This lets the member bind to the port while preventing
-    the kernel from assigning it to another process.
-    """
-    holder = stack.enter_context(socket.socket())
-    holder.bind(("127.0.0.1", 0))
-    holder.setsockopt(socket.SOL_SOCKET, socket.SO_REUSEADDR, 1)
-    return f"127.0.0.1:{holder.getsockname()[1]}"
-
-
-def _configure(size: int, directory: Path, stack: contextlib.ExitStack) -> list[LocalNode]:
-    peers = {f"node{each}": f"tcp://{_reserve_address(stack)}" for each in range(size)}
-    for name, peer_url in peers.items():
-        http = f"http://{_reserve_address(stack)}"
-        config = Config(
-            name=name,
-            data_dir=str(directory / name / "data"),
-            listen_client_urls=(http,),
-            listen_peer_urls=(peer_url,),
-            listen_native_client_urls=(f"tcp://{_reserve_address(stack)}",),
-            initial_cluster=",".join(map("=".join, peers.items())),
-            initial_cluster_token=directory.name,
-            log_format="console",
-            # The members never lose their disks, so they need not look for a running cluster.
-            raft=RaftConfig(founding_wait=0.0),
-        )
-        (directory / name).mkdir(mode=0o700)
-        (directory / name / "config.toml").write_text(config.to_toml(), encoding="utf-8")
-    return [
-        LocalNode(each, directory / each.name / "config.toml") for each in local_configs(directory)
-    ]
-
-
 def main(size: int, parent: int) -> None:
     """Run a cluster of ``size`` members for the process ``parent``."""
     ACTORS.preload()
-    with stop_signals() as signals, contextlib.ExitStack() as stack:
-        directory = Path(
-            stack.enter_context(tempfile.TemporaryDirectory(prefix="zetcd-test-"))
-        ).resolve()
-        stack.callback(remove_orphans, abandoned=directory)
-        nodes = _configure(size, directory, stack)
-        for node in nodes:
-            stack.callback(_remove, node)
-        with contextlib.suppress(BrokenPipeError):
-            Keeper(nodes, lambda: os.getppid() != parent or bool(received_signals(signals))).serve(
-                signals
-            )
+    with (
+        stop_signals() as signals,
+        temporary_directory("zetcd-test-") as directory,
+        temporary_nodes(size, directory) as nodes,
+        contextlib.suppress(BrokenPipeError),
+    ):
+        keeper = Keeper(nodes, lambda: os.getppid() != parent or bool(received_signals(signals)))
+        keeper.serve(signals)
 
 
 if __name__ == "__main__":

@@ -6,26 +6,15 @@ import asyncio
 import math
 import sys
 import time
-from dataclasses import dataclass, field
-from typing import Final, NamedTuple
+from typing import Final
 
 import click
 
-from zetcd.client import AsyncClient
 from zetcd.commands.zetcdctl.cli import Cli, command, emit
 from zetcd.commands.zetcdctl.exits import CtlError, Exit, bad_arguments
 from zetcd.commands.zetcdctl.groups import CtlGroup
+from zetcd.commands.zetcdctl.put_load import Load, Tally, run_load
 from zetcd.common.shell_text import shell_word
-from zetcd.errors import ZetcdError
-
-
-class Load(NamedTuple):
-    """The workload for a performance check."""
-
-    #: The maximum number of put requests to send per second.
-    rate: int
-    clients: int
-
 
 _LOADS: Final = {
     "s": Load(150, 50),
@@ -35,28 +24,12 @@ _LOADS: Final = {
 }
 _ALIASES: Final = {"small": "s", "medium": "m", "large": "l", "xlarge": "xl", "xLarge": "xl"}
 _SECONDS: Final = 60
-_VALUE: Final = b"v" * 1_024
-_KEY_BYTES: Final = 256
-#: The number of connections shared among the clients.
-_CONNECTIONS: Final = 10
 #: The fraction of the target throughput required to pass the check.
 _RATE_SHARE: Final = 0.9
 #: The check fails if the slowest request takes longer than this.
 _SLOWEST_SECONDS: Final = 0.5
 #: The check fails if the standard deviation of request latency exceeds this value.
 _DEVIATION_SECONDS: Final = 0.1
-
-
-@dataclass(slots=True)
-class Tally:
-    """The latencies and errors recorded during a run."""
-
-    seconds: list[float] = field(default_factory=list)
-    errors: dict[str, int] = field(default_factory=dict)
-
-    def failed(self, error: ZetcdError) -> None:
-        text = str(error)
-        self.errors[text] = self.errors.get(text, 0) + 1
 
 
 @click.group("check", cls=CtlGroup, short_help="Commands for checking properties of the cluster")
@@ -141,43 +114,12 @@ def verdict(tally: Tally, load: Load, elapsed: float) -> tuple[list[str], bool]:
 
 
 async def _put_all(cli: Cli, load: Load, prefix: bytes) -> Tally:
-    """Run all clients for one minute, writing keys at the rate specified by ``load``."""
-    tally = Tally()
-    until = time.monotonic() + _SECONDS
-    clients = [AsyncClient(options=cli.options()) for _ in range(min(_CONNECTIONS, load.clients))]
-    progress = asyncio.create_task(_show_progress(until))
+    """Run the load for one minute, and show its progress."""
+    progress = asyncio.create_task(_show_progress(time.monotonic() + _SECONDS))
     try:
-        await asyncio.gather(
-            *(
-                _put_paced(clients[each % len(clients)], prefix + b"%d/" % each, load, tally, until)
-                for each in range(load.clients)
-            )
-        )
+        return await run_load(cli.options(), load, prefix, _SECONDS)
     finally:
         progress.cancel()
-        for client in clients:
-            client.close()
-    return tally
-
-
-async def _put_paced(
-    client: AsyncClient, prefix: bytes, load: Load, tally: Tally, until: float
-) -> None:
-    """Write keys one at a time at regular intervals, without exceeding the target rate."""
-    interval = load.clients / load.rate
-    due = time.monotonic() + interval * (hash(prefix) % 1000) / 1000
-    number = 0
-    while due < until:
-        await asyncio.sleep(due - time.monotonic())
-        number += 1
-        key = (prefix + b"%d" % number).ljust(_KEY_BYTES, b".")
-        started = time.monotonic()
-        try:
-            await client.put(key, _VALUE)
-            tally.seconds.append(time.monotonic() - started)
-        except ZetcdError as error:
-            tally.failed(error)
-        due += interval
 
 
 async def _show_progress(until: float) -> None:

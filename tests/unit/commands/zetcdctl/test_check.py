@@ -1,6 +1,7 @@
 from __future__ import annotations
 
-from zetcd.commands.zetcdctl.check import Load, Tally, verdict
+from zetcd.commands.zetcdctl.check import verdict
+from zetcd.commands.zetcdctl.put_load import Load, Tally
 from zetcd.errors import NoLeader
 
 LOAD = Load(rate=10, clients=2)

@@ -1,0 +1,170 @@
+"""`zetcd bench` measures temporary members, touches nothing else, and leaves nothing behind."""
+
+import json
+import os
+import select
+import signal
+import socket
+import subprocess
+import sys
+from pathlib import Path
+
+import psutil
+import pytest
+
+from bench.peers.build import BuildUnavailable, build_program
+from tests.environment import build_variables
+from tests.unit.processes import is_gone
+from tests.waiting import wait_until
+from tests.wording import mentions
+from zetcd.commands.bench.members import etcd_member
+from zetcd.commands.bench.neighbours import members_on_disk
+from zetcd.runtime.lmdb.memory_directory import default_bases, memory_directories
+from zetcd.testing import Cluster
+
+pytestmark = pytest.mark.integration
+
+#: Other tests run members on the same disk.
+QUICK = ("--beside-members", "--seconds", "0.2")
+
+
+class Bench:
+    """Runs the command on an empty directory, with only the test's own programs on the path."""
+
+    def __init__(self, home):
+        self.disk, self.programs = home / "disk", home / "bin"
+        self.disk.mkdir()
+        self.programs.mkdir()
+
+    def install_etcd(self, script):
+        program = self.programs / "etcd"
+        program.write_text(f"#!/bin/sh\n{script}\n")
+        program.chmod(0o755)
+
+    def start(self, *arguments, **variables):
+        return subprocess.Popen(
+            [sys.executable, "-m", "zetcd", "bench", *arguments],
+            env=os.environ | build_variables() | {"PATH": str(self.programs)} | variables,
+            cwd=self.disk,
+            stdout=subprocess.PIPE,
+            stderr=subprocess.PIPE,
+            text=True,
+            start_new_session=True,
+        )
+
+    def run(self, *arguments, **variables):
+        with self.start(*arguments, **variables) as process:
+            output, errors = process.communicate()
+        self.assert_clean()
+        return process.returncode, output, errors
+
+    def assert_clean(self):
+        assert list(self.disk.iterdir()) == []
+        owners = [owner for _, owner in memory_directories(default_bases())]
+        assert not [each for each in owners if each.is_relative_to(self.disk)]
+
+
+@pytest.fixture
+def bench(tmp_path):
+    return Bench(tmp_path)
+
+
+@pytest.fixture
+def etcd():
+    try:
+        return str(build_program("etcd"))
+    except BuildUnavailable as error:
+        pytest.skip(str(error))
+
+
+def test_both_systems_get_the_same_loads_whatever_the_variables_say(bench, etcd, tmp_path):
+    bench.install_etcd(f'exec {etcd} "$@"')
+    with socket.create_server(("127.0.0.1", 0)) as other:
+        url = f"http://127.0.0.1:{other.getsockname()[1]}"
+        variables = dict.fromkeys(("ETCDCTL_ENDPOINTS", "ZETCD_ENDPOINTS"), url)
+        variables |= dict.fromkeys(
+            ("ETCD_WAL_DIR", "ETCD_CONFIG_FILE", "ZETCD_ENCRYPTION_KEY_FILE"), str(tmp_path / "own")
+        )
+        code, output, errors = bench.run(".", *QUICK, "--delays", "50", "--json", **variables)
+        assert select.select([other], [], [], 0)[0] == []
+    assert code == 0, errors
+    assert not (tmp_path / "own").exists()
+    report = json.loads(output)
+    rows = report["rows"]
+    assert [(row["system"], row["delay_ms"], row["clients"]) for row in rows] == [
+        (system, delay, clients)
+        for system, delay in (("zetcd", 0), ("etcd", 0), ("zetcd", 50))
+        for clients in (1, 100)
+    ]
+    assert all(row["puts_per_second"] > 0 and not row["failed"] for row in rows)
+    assert all(row["median_ms"] >= row["delay_ms"] for row in rows)
+    assert report["ratio_to_etcd"] > 0
+    assert mentions(errors, "[1/10]", "[10/10]")
+
+
+def test_an_etcd_that_is_zetcd_is_not_compared(bench):
+    bench.install_etcd(f'exec {sys.executable} -m zetcd etcd "$@"')
+    code, output, errors = bench.run(".", *QUICK)
+    assert code == 0, errors
+    assert mentions(output, "fsync", "PUTS/S", "is zetcd, not etcd")
+    assert " etcd" not in output.splitlines()[-1]
+    code, _, errors = bench.run(".", *QUICK, "--etcd", "etcd")
+    assert (code, "is zetcd, not etcd" in errors) == (2, True)
+
+
+def test_an_etcd_that_exits_is_reported_with_its_log(bench):
+    bench.install_etcd('echo "etcd Version: 3.6.0"; echo "no such flag"; exit 3')
+    code, output, errors = bench.run(".", *QUICK, "--json")
+    assert code == 1
+    assert mentions(errors, "code 3", "no such flag")
+    assert {row["system"] for row in json.loads(output)["rows"]} == {"zetcd"}
+
+
+@pytest.mark.parametrize("number", [signal.SIGINT, signal.SIGTERM])
+def test_a_signal_ends_the_member_and_removes_its_files(bench, number):
+    with bench.start(".", "--beside-members") as process:
+        assert any("1 client" in line for line in process.stderr)
+        children = psutil.Process(process.pid).children(recursive=True)
+        assert children
+        assert list(bench.disk.iterdir())
+        os.killpg(process.pid, number)
+        assert process.communicate() == ("", "")
+    assert process.returncode == 128 + number
+    wait_until(lambda: all(is_gone(each.pid) for each in children))
+    bench.assert_clean()
+
+
+def test_a_disk_with_a_running_member_is_refused(bench, tmp_path, monkeypatch):
+    monkeypatch.setenv("TMPDIR", str(tmp_path))
+    with Cluster():
+        pids = [each.pid for each in psutil.Process().children(recursive=True)]
+        code, _, errors = bench.run(".")
+    assert code == 1
+    assert "--beside-members" in errors
+    assert any(f"zetcd (process {pid})" in errors for pid in pids)
+
+
+def test_a_running_etcd_is_found_on_its_disk(etcd, tmp_path):
+    with etcd_member(tmp_path, Path(etcd)):
+        (pid,) = [
+            each.pid
+            for each in psutil.Process().children()
+            if each.cmdline()[:1] == [etcd] and str(tmp_path) in " ".join(each.cmdline())
+        ]
+        wait_until(lambda: f"etcd (process {pid})" in members_on_disk(tmp_path))
+
+
+@pytest.mark.parametrize(
+    ("arguments", "parts"),
+    [
+        (["missing"], ["missing", "does not exist"]),
+        ([".", "--delays", "10,x"], ["--delays", "'x'", "1000"]),
+        ([".", "--delays", "1001"], ["--delays", "'1001'", "1000"]),
+        ([".", "--seconds", "nan"], ["--seconds", "nan", "60"]),
+        ([".", "--etcd", "missing"], ["--etcd", "missing"]),
+    ],
+)
+def test_bad_arguments_are_refused(bench, arguments, parts):
+    code, output, errors = bench.run(*arguments)
+    assert (code, output) == (2, "")
+    assert mentions(errors, *parts)

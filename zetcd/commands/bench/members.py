@@ -1,0 +1,153 @@
+"""Starts the temporary members that the benchmark measures."""
+
+from __future__ import annotations
+
+import contextlib
+import ctypes
+import mmap
+import os
+import re
+import shutil
+import signal
+import subprocess
+import time
+from collections.abc import Callable, Iterator
+from dataclasses import replace
+from functools import partial
+from pathlib import Path
+from typing import Final, NamedTuple
+
+from zetcd.commands.supervise import ACTORS
+from zetcd.commands.temporary_nodes import (
+    reserve_address,
+    temporary_directory,
+    temporary_nodes,
+)
+from zetcd.config import Config
+from zetcd.runtime.mailbox import Address
+from zetcd.runtime.processes.process import die_with_parent
+
+_PREFIX: Final = "zetcd-bench-"
+#: How long a program may take to print its version.
+_VERSION_SECONDS: Final = 20.0
+
+
+class NotEtcd(Exception):
+    """Raised when a program cannot stand for etcd in a comparison."""
+
+
+class Etcd(NamedTuple):
+    """A program that is known to be etcd."""
+
+    program: Path
+    version: str
+
+
+class Member(NamedTuple):
+    """A member that has been started, but may not serve yet."""
+
+    system: str
+    #: The URL of its etcd API. Both systems are measured through that API, with the same client.
+    endpoint: str
+    log_file: Path
+    #: Returns the exit code, or None while the member runs.
+    exit_code: Callable[[], int | None]
+
+
+class SyncDelay:
+    """A delay that this process sets, and that the actors of its temporary member add to each of their syncs.
+
+    The actors are forked from this process, so they need no setting that could slow down a real member.
+    """
+
+    def __init__(self) -> None:
+        self._seconds = ctypes.c_double.from_buffer(mmap.mmap(-1, mmap.PAGESIZE))
+
+    def set(self, milliseconds: int) -> None:
+        self._seconds.value = milliseconds / 1000
+
+    def run_actor(self, config: Config, address: Address, incarnation: int) -> int:
+        """Run an actor with delayed syncs. Call this only in the actor's own process."""
+        for name in ("fsync", "fdatasync"):
+            setattr(os, name, partial(self._sync, getattr(os, name)))
+        return ACTORS.run(config, address, incarnation)
+
+    def _sync(self, sync: Callable[[int], None], descriptor: int) -> None:
+        if seconds := self._seconds.value:
+            time.sleep(seconds)
+        sync(descriptor)
+
+
+@contextlib.contextmanager
+def zetcd_member(parent: Path, delay: SyncDelay) -> Iterator[Member]:
+    """Run a single zetcd member with the default settings in a new directory below ``parent``."""
+    with temporary_directory(_PREFIX, parent) as directory, temporary_nodes(1, directory) as nodes:
+        (node,) = nodes
+        node.log_file.touch()
+        ACTORS.preload()
+        node.start(replace(ACTORS, run=delay.run_actor), node.log_file)
+
+        def exit_code() -> int | None:
+            node.reap()
+            return node.exit_code
+
+        yield Member("zetcd", node.config.listen_client_urls[0], node.log_file, exit_code)
+
+
+@contextlib.contextmanager
+def etcd_member(parent: Path, program: Path) -> Iterator[Member]:
+    """Run a single etcd member with the default settings in a new directory below ``parent``."""
+    with temporary_directory(_PREFIX, parent) as directory, contextlib.ExitStack() as stack:
+        client_url, peer_url = (f"http://{reserve_address(stack)}" for _ in range(2))
+        flags = {
+            "name": "bench",
+            "data-dir": directory / "data",
+            "listen-client-urls": client_url,
+            "advertise-client-urls": client_url,
+            "listen-peer-urls": peer_url,
+            "initial-advertise-peer-urls": peer_url,
+            "initial-cluster": f"bench={peer_url}",
+        }
+        log_file = directory / "log"
+        with log_file.open("wb") as log:
+            process = subprocess.Popen(  # noqa: S603 - the user's etcd
+                [program, *(f"--{name}={value}" for name, value in flags.items())],
+                stdin=subprocess.DEVNULL,
+                stdout=log,
+                stderr=log,
+                start_new_session=True,
+                preexec_fn=partial(die_with_parent, os.getpid()),  # noqa: PLW1509 - it takes no lock
+            )
+        try:
+            yield Member("etcd", client_url, log_file, process.poll)
+        finally:
+            # The program may be a script that runs etcd as its child.
+            with contextlib.suppress(ProcessLookupError):
+                os.killpg(process.pid, signal.SIGKILL)
+            process.wait()
+
+
+def find_etcd(name: str) -> Etcd:
+    """Look up a program as a shell would, and check that it is etcd.
+
+    Raises:
+        NotEtcd: the program is missing, does not run, is not etcd, or is zetcd under etcd's name.
+    """
+    if not (path := shutil.which(name)):
+        raise NotEtcd(f"no program named {name!r} was found")
+    program = Path(path).absolute()
+    try:
+        output = subprocess.run(  # noqa: S603 - the user's etcd
+            [program, "--version"],
+            stdin=subprocess.DEVNULL,
+            capture_output=True,
+            timeout=_VERSION_SECONDS,
+            check=False,
+        ).stdout.decode(errors="replace")
+    except (OSError, subprocess.TimeoutExpired) as error:
+        raise NotEtcd(f"{program} does not run: {error}") from error
+    if re.search(r"(?m)^(Git SHA: )?zetcd", output):
+        raise NotEtcd(f"{program} is zetcd, not etcd")
+    if not (found := re.search(r"(?m)^etcd Version: ([\w.+-]+)", output)):
+        raise NotEtcd(f"{program} does not report a version of etcd")
+    return Etcd(program, found[1])
