@@ -170,12 +170,22 @@ func (c *Client) Close() error {
 	return nil
 }
 
-// spawn runs work in a new goroutine, unless the client is closed. Close waits for the goroutine to finish.
-func (c *Client) spawn(work func()) {
+// spawn runs work in a new goroutine, unless the client is closed. It reports whether it did. Close waits for
+// the goroutine to finish.
+func (c *Client) spawn(work func()) bool {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	if !c.closed {
 		c.workers.Go(work)
+	}
+	return !c.closed
+}
+
+// signal wakes the goroutine that waits on a channel of capacity 1, now or when it next waits.
+func signal(news chan<- struct{}) {
+	select {
+	case news <- struct{}{}:
+	default:
 	}
 }
 

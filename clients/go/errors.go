@@ -51,7 +51,7 @@ type Error struct {
 }
 
 var (
-	// ErrClosed is returned when the client or watch has been closed.
+	// ErrClosed is returned when the client, watch or cache has been closed.
 	ErrClosed = errors.New("zetcd: closed")
 	// ErrNotConnected is returned when no member could be reached before the deadline.
 	ErrNotConnected = errors.New("zetcd: not connected")

@@ -4,7 +4,9 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"iter"
 	"os"
+	"slices"
 	"testing"
 	"time"
 
@@ -30,6 +32,7 @@ func TestLive(t *testing.T) {
 	t.Cleanup(func() { _, _ = c.Delete(context.Background(), prefix, WithPrefix()) })
 	t.Run("keys", func(t *testing.T) { liveKeys(t, c, prefix) })
 	t.Run("watch", func(t *testing.T) { liveWatch(t, c, prefix+"watch/") })
+	t.Run("cache", func(t *testing.T) { liveCache(t, config, prefix+"cache/") })
 	t.Run("lock", func(t *testing.T) { liveLock(t, c, prefix+"lock") })
 	t.Run("election", func(t *testing.T) { liveElection(t, c, prefix+"election") })
 }
@@ -71,6 +74,55 @@ func liveWatch(t *testing.T, c *Client, prefix string) {
 		if i++; i == count {
 			break
 		}
+	}
+}
+
+// liveCache reads updates late, so that they merge, and then closes the client.
+func liveCache(t *testing.T, config Config, prefix string) {
+	c := startClient(t, config)
+	write := func(operations ...Operation) int64 {
+		done, err := c.Txn().Then(operations...).Commit(t.Context())
+		if err != nil {
+			t.Fatal(err)
+		}
+		return done.Header.Revision
+	}
+	a, b, brief, same := prefix+"a", prefix+"b", prefix+"brief", prefix+"same"
+	loaded := write(OpPut(a, "1"), OpPut(same, ""))
+	cache, err := c.CachePrefix(t.Context(), prefix)
+	if err != nil {
+		t.Fatal(err)
+	}
+	defer cache.Close()
+	next, stop := iter.Pull2(cache.Updates(t.Context()))
+	defer stop()
+	expect := func(revision int64, isCurrent bool, changes ...CacheChange) {
+		t.Helper()
+		update, err, _ := next()
+		if err != nil || update.Revision < revision || update.IsCurrent != isCurrent || !slices.Equal(update.Changes, changes) {
+			t.Fatalf("%+v, %v", update, err)
+		}
+	}
+	expect(loaded, true, CacheChange{Key: a, Value: "1"}, CacheChange{Key: same})
+	write(OpPut(brief, "1"), OpPut(b, "1"), OpPut(same, "other"))
+	write(OpDelete(brief), OpDelete(a), OpPut(same, ""))
+	last := write(OpPut(b, "2"))
+	for update, err := range cache.Updates(t.Context()) {
+		if err != nil || update.Revision >= last {
+			break
+		}
+	}
+	expect(last, true, CacheChange{Key: a, IsDeleted: true}, CacheChange{Key: b, Value: "2"})
+	_ = c.Close()
+	expect(last, false)
+	if _, err, _ := next(); !errors.Is(err, ErrClosed) || !errors.Is(cache.Err(), ErrClosed) {
+		t.Errorf("the loop ends with %v, and the cache with %v", err, cache.Err())
+	}
+	if value, _ := cache.Get(b); value != "2" || cache.Len() != 2 || cache.Revision() < last {
+		t.Errorf("a closed cache has %q among %d keys", value, cache.Len())
+	}
+	if _, err := c.CachePrefix(t.Context(), prefix); !errors.Is(err, ErrClosed) {
+		t.Errorf("a closed client says %v", err)
 	}
 }
 

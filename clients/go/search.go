@@ -34,10 +34,8 @@ func (s *session) search() {
 func (s *session) findLeader() (int, bool) {
 	count := len(s.client.config.Endpoints)
 	for offset := 1; offset < count; offset++ {
-		select {
-		case <-s.done:
+		if s.hasEnded() {
 			return 0, false
-		default:
 		}
 		member := (s.member + offset) % count
 		if peer, found, err := s.client.reach(member, ""); err == nil {

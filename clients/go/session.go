@@ -134,6 +134,16 @@ func (s *session) leave(err error, moves bool) {
 	}
 }
 
+// hasEnded reports whether the session is over. It needs no lock, and neither does reading err afterwards.
+func (s *session) hasEnded() bool {
+	select {
+	case <-s.done:
+		return true
+	default:
+		return false
+	}
+}
+
 func (s *session) lost(format string, arguments ...any) error {
 	address := s.client.config.Endpoints[s.member]
 	return failure(ErrNotConnected, codeUnavailable, RetrySafe, address, fmt.Sprintf(format, arguments...))
@@ -177,12 +187,7 @@ func (s *session) appendFrame(header frameHeader, body []byte) {
 	s.wakeWriter()
 }
 
-func (s *session) wakeWriter() {
-	select {
-	case s.wake <- struct{}{}:
-	default:
-	}
-}
+func (s *session) wakeWriter() { signal(s.wake) }
 
 // write sends the buffered frames in batches.
 func (s *session) write() {

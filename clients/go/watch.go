@@ -296,12 +296,7 @@ func (w *Watch) refused(refusal *Error, s *session, id uint64) {
 
 // --- responses ---
 
-func (w *Watch) tell() {
-	select {
-	case w.news <- struct{}{}:
-	default:
-	}
-}
+func (w *Watch) tell() { signal(w.news) }
 
 // receive processes a response. It returns false if an earlier response was lost, or if the member sent this one
 // without having credit.

@@ -10,12 +10,13 @@ Invariant: readers always see the keys as of a single revision, and never see a 
 from __future__ import annotations
 
 import contextlib
+import itertools
 import random
 import threading
-from collections.abc import Container, ItemsView, Iterator, Mapping, ValuesView
-from typing import TYPE_CHECKING, Final, Self, TypeVar, overload
+from collections.abc import Callable, Container, ItemsView, Iterable, Iterator, Mapping, ValuesView
+from typing import TYPE_CHECKING, Final, Self, TypeAlias, TypeVar, overload
 
-from zetcd.client.arguments import as_bytes
+from zetcd.client.arguments import as_bytes, check_function
 from zetcd.client.async_background import AsyncBackground
 from zetcd.client.connection import Connection, backoff_delay
 from zetcd.client.log import logger, logging_failure
@@ -31,6 +32,8 @@ if TYPE_CHECKING:
     from zetcd.client.async_watch import AsyncWatch
 
 T = TypeVar("T")
+#: Receives the new value of each key that has changed, or None if the key was deleted.
+OnChange: TypeAlias = Callable[[dict[bytes, bytes | None]], object]
 
 #: The number of keys to fetch per request. With pagination, the same timeout works regardless of how many keys are
 #: under the prefix.
@@ -46,7 +49,18 @@ class _AcceptsText(Container[bytes | str]):
 class AsyncPrefixCache(_AcceptsText, Mapping[bytes, bytes]):
     """A read-only mapping returned by `AsyncClient.cache_prefix`. Its keys include the prefix."""
 
-    def __init__(self, client: AsyncCalls, prefix: bytes | str, timeout: float | None) -> None:
+    def __init__(
+        self,
+        client: AsyncCalls,
+        prefix: bytes | str,
+        timeout: float | None,
+        on_change: OnChange | None = None,
+    ) -> None:
+        if on_change is not None:
+            check_function("on_change", on_change)
+        self._on_change = on_change
+        #: For each key that was written since ``on_change`` last ran, the value that it had then.
+        self._untold: dict[bytes, bytes | None] = {}
         self._client = client
         self._prefix = as_bytes("prefix", prefix)
         self._timeout = timeout
@@ -140,6 +154,7 @@ class AsyncPrefixCache(_AcceptsText, Mapping[bytes, bytes]):
 
     async def _open(self) -> Self:
         await self._connect()
+        self._tell()
         self._background.start()
         return self
 
@@ -163,6 +178,7 @@ class AsyncPrefixCache(_AcceptsText, Mapping[bytes, bytes]):
                 failures += 1
             finally:
                 self._end_watch()
+            self._tell()
             await self._background.pause(
                 backoff_delay(rng, options.reconnect_pause, options.reconnect_pause_max, failures)
             )
@@ -171,6 +187,7 @@ class AsyncPrefixCache(_AcceptsText, Mapping[bytes, bytes]):
         """List the keys under the prefix, and return a watch for all subsequent changes."""
         values, revision = await self._list()
         with self._mutex:
+            self._note(self._values, values)
             self._values = values
             self._revision = revision
         welcome = self._client._session.welcome
@@ -201,6 +218,7 @@ class AsyncPrefixCache(_AcceptsText, Mapping[bytes, bytes]):
 
     async def _follow(self, watch: AsyncWatch) -> None:
         while True:
+            self._tell()
             response = await watch.next(_CHECK_SECONDS)
             if not self._is_on_connection():
                 return
@@ -210,6 +228,7 @@ class AsyncPrefixCache(_AcceptsText, Mapping[bytes, bytes]):
     def _apply(self, response: WatchResponse) -> None:
         with self._mutex:
             self._applying = response
+            self._note(event.kv.key for event in response.events)
             for event in response.events:
                 if event.type is EventType.PUT:
                     self._values[event.kv.key] = event.kv.value
@@ -217,6 +236,23 @@ class AsyncPrefixCache(_AcceptsText, Mapping[bytes, bytes]):
                     self._values.pop(event.kv.key, None)
             self._revision = max(self._revision, response.header.revision)
             self._applying = None
+
+    def _note(self, *keys: Iterable[bytes]) -> None:
+        """Remember the values of keys that are about to be written."""
+        if self._on_change is not None:
+            for key in itertools.chain(*keys):
+                self._untold.setdefault(key, self._values.get(key))
+
+    def _tell(self) -> None:
+        """Report the values that differ. Only the caller modifies the cache, and readers need not wait for it."""
+        untold, self._untold = self._untold, {}
+        get = self._values.get
+        changes = {key: get(key) for key, before in untold.items() if get(key) != before}
+        if changes and self._on_change is not None and self._should_run():
+            try:
+                self._on_change(changes)
+            except Exception:  # noqa: BLE001 - the application's mistake must not end the updates
+                logger().exception("on_change of the cache of %r failed", self._prefix)
 
     def _end_watch(self) -> None:
         watch, self._watch = self._watch, None

@@ -427,12 +427,20 @@ class AsyncCalls(AsyncWatchCalls, AsyncUserCalls):
         return await compare_and_swap(self, key, function, self._deadline(timeout))
 
     async def cache_prefix(
-        self, prefix: bytes | str, *, timeout: float | None = None
+        self,
+        prefix: bytes | str,
+        *,
+        on_change: Callable[[dict[bytes, bytes | None]], object] | None = None,
+        timeout: float | None = None,
     ) -> AsyncPrefixCache:
-        """Return a self-updating local cache of the keys under ``prefix``. ``timeout`` applies to each request."""
+        """Return a self-updating local cache of the keys under ``prefix``. ``timeout`` applies to each request.
+
+        ``on_change`` receives all keys first, and then the changed ones, with None as the value of a deleted key. The
+        cache is not updated until it returns.
+        """
         from zetcd.client.async_cache import AsyncPrefixCache  # noqa: PLC0415 - costs time to load
 
-        return await AsyncPrefixCache(self, prefix, timeout)._open()
+        return await AsyncPrefixCache(self, prefix, timeout, on_change)._open()
 
     async def register(
         self,

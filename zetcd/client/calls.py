@@ -418,11 +418,21 @@ class Calls(WatchCalls, UserCalls):
         """
         return compare_and_swap(self, key, function, self._deadline(timeout))
 
-    def cache_prefix(self, prefix: bytes | str, *, timeout: float | None = None) -> PrefixCache:
-        """Return a self-updating local cache of the keys under ``prefix``. ``timeout`` applies to each request."""
+    def cache_prefix(
+        self,
+        prefix: bytes | str,
+        *,
+        on_change: Callable[[dict[bytes, bytes | None]], object] | None = None,
+        timeout: float | None = None,
+    ) -> PrefixCache:
+        """Return a self-updating local cache of the keys under ``prefix``. ``timeout`` applies to each request.
+
+        ``on_change`` receives all keys first, and then the changed ones, with None as the value of a deleted key. The
+        cache is not updated until it returns.
+        """
         from zetcd.client.cache import PrefixCache  # noqa: PLC0415 - costs time to load
 
-        return PrefixCache(self, prefix, timeout)._open()
+        return PrefixCache(self, prefix, timeout, on_change)._open()
 
     def register(
         self,

@@ -1,6 +1,7 @@
 /** The public client API. */
 import { onAbort } from "./abort.js";
 import { flag, only, required } from "./arguments.js";
+import { PrefixCache } from "./cache.js";
 import { Call } from "./call.js";
 import type { Context } from "./claim.js";
 import { fieldsOf } from "./codec.js";
@@ -148,6 +149,14 @@ export class Client {
     const watch = await Watch.open(this.#session, request, patience);
     if (isGuarded) this.#guard(watch);
     return watch;
+  }
+
+  /**
+   * Loads the keys that start with `prefix`, and resolves to a cache that follows their changes. `timeout` applies to
+   * each request, and aborting `signal` closes the cache.
+   */
+  cachePrefix(prefix: Bytes, options: CallOptions = {}): Promise<PrefixCache> {
+    return PrefixCache.open(this.#context, this.#session, prefix, options);
   }
 
   /** Grants a lease and keeps it alive until it is revoked. */

@@ -20,7 +20,7 @@ const SPREAD_MS = 100;
 /** Upper bound on the reconnect delay that a member can request. */
 const AWAY_MS_MAX = 10_000;
 /** Initial and maximum delay after every member has been tried without success. */
-const PAUSE_MS = [50, 1000] as const;
+export const PAUSE_MS = [50, 1000] as const;
 
 export interface Owner {
   /** Whether there is pending work that requires a session. */

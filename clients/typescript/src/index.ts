@@ -1,3 +1,5 @@
+export type { CacheChange } from "./backlog.js";
+export type { CacheUpdate, PrefixCache } from "./cache.js";
 export { Client, type WatchOptions } from "./client.js";
 export { WatchCompactedError, ZetcdError, type ErrorReason, type Outcome, type Problem } from "./errors.js";
 export type { CurveFiles, CurveOptions } from "./keys.js";

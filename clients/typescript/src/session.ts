@@ -65,6 +65,9 @@ export class Session implements Owner, Sender, Carrier {
   #answeredAt = 0;
   #writtenAt = 0;
   #unavailableCount = 0;
+  #ending = new AbortController();
+  /** Whether a member has welcomed the session that `#ending` stands for. */
+  #isWelcomed = false;
 
   constructor(settings: Settings, dialer: Pick<Dialer, "dial">) {
     this.#settings = settings;
@@ -342,6 +345,11 @@ export class Session implements Owner, Sender, Carrier {
     return this.#isReady;
   }
 
+  /** Aborted when the open session is lost. If none is open, it stands for the next one. */
+  get ending(): AbortSignal {
+    return this.#ending.signal;
+  }
+
   /** Returns the next request or stream id. Fencing relies on ids being assigned in increasing order. */
   nextId(): number {
     return ++this.#lastId;
@@ -352,6 +360,7 @@ export class Session implements Owner, Sender, Carrier {
   }
 
   opened(welcome: Welcome): void {
+    this.#isWelcomed = true;
     this.fence.opened(welcome);
     const fields = { endpoint: this.connector.endpoint, fence: String(this.fence.isAvailable) };
     this.#settings.log("info", "session opened", fields);
@@ -378,6 +387,10 @@ export class Session implements Owner, Sender, Carrier {
       }
     }
     this.#waiting = new Set([...inflight.filter((call) => !call.isSent), ...this.#waiting]);
+    if (!this.#isWelcomed) return;
+    this.#isWelcomed = false;
+    this.#ending.abort(error);
+    this.#ending = new AbortController();
   }
 
   excluded(error: ZetcdError): void {

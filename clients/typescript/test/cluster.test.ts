@@ -30,6 +30,45 @@ describe("a real cluster", { skip: endpoints === "" && "ZETCD_ENDPOINTS is not s
     assert.equal(await client.get(`${root}a`), undefined);
   });
 
+  it("merges a cache's updates for a late reader, and ends them when the cache closes", async () => {
+    using client = new Client(options);
+    const [a, b, brief, same] = [`${root}c/a`, `${root}c/b`, `${root}c/brief`, `${root}c/same`];
+    await client.txn({ then: [op.put(a, "1"), op.put(same, "")] });
+    using cache = await client.cachePrefix(`${root}c/`);
+    assert.throws(() => cache.updates({ timeout: 5 } as never), { reason: "InvalidArgument" });
+    const updates = cache.updates();
+    const next = async () => {
+      const { value: update } = await updates.next();
+      return update && [update.isCurrent, ...update.changes.map(({ key, value }) => `${String(key)}=${String(value)}`)];
+    };
+    assert.deepEqual(await next(), [true, `${a}=1`, `${same}=`]);
+    await client.txn({ then: [op.put(brief, "1"), op.put(b, "1"), op.put(same, "other")] });
+    await client.txn({ then: [op.delete(brief), op.delete(a), op.put(same, "")] });
+    const { header } = await client.put(b, "2");
+    for await (const { revision } of cache.updates()) if (revision >= header.revision) break;
+    assert.deepEqual(await next(), [true, `${a}=undefined`, `${b}=2`]);
+    cache.close();
+    assert.deepEqual([await next(), await next()], [[false], undefined]);
+    assert.deepEqual([cache.get(b)?.toString(), cache.has(a), cache.size], ["2", false, 2]);
+  });
+
+  it("stops a cache or one of its loops with a signal, and all caches with the client", async () => {
+    using client = new Client(options);
+    const controller = new AbortController();
+    const aborted = await client.cachePrefix(`${root}none/`, { signal: controller.signal });
+    const other = await client.cachePrefix(`${root}none/`);
+    const [loop, lasting] = [other.updates({ signal: controller.signal }), other.updates()];
+    await Promise.all([loop.next(), lasting.next()]);
+    const waiting = loop.next();
+    controller.abort(new Error("enough"));
+    await assert.rejects(waiting, /enough/);
+    assert.deepEqual([aborted.error, other.isCurrent], [controller.signal.reason, true]);
+    client.close();
+    assert.equal((await lasting.next()).value?.isCurrent, false);
+    assert.equal((await lasting.next()).done, true);
+    await assert.rejects(client.cachePrefix(root), { reason: "ClientClosed" });
+  });
+
   it("watches every change once, also one that is read late", async () => {
     using client = new Client(options);
     const watch = await client.watch(`${root}w/`, { prefix: true });

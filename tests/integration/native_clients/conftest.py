@@ -5,7 +5,7 @@ from __future__ import annotations
 import asyncio
 import contextlib
 import functools
-from collections.abc import Iterator, Sequence
+from collections.abc import Callable, Iterator, Sequence
 from pathlib import Path
 
 import pytest
@@ -43,9 +43,19 @@ def _why_unusable(command: Sequence[str]) -> str:
     return asyncio.run(built(command))
 
 
+@pytest.fixture(scope="session")
+def build() -> Callable[[str], Sequence[str]]:
+    """Return `command` as a function, for tests that use several languages."""
+    return _driver
+
+
 @pytest.fixture
 def command(language: str) -> Sequence[str]:
     """Return the command that runs a client's driver, or skip the test if its toolchain is missing."""
+    return _driver(language)
+
+
+def _driver(language: str) -> Sequence[str]:
     command = {"python": PYTHON, **clients_here()}[language]
     reason = _why_unusable(command)
     if reason.startswith("skipped"):

@@ -51,6 +51,22 @@ def test_a_cache_lists_in_pages_and_shows_whole_transactions(client):
     assert cache.get("c/new0") == b"v"
 
 
+def test_a_cache_reports_changed_values_even_if_its_callback_fails(client):
+    def on_change(changes):
+        told.put(changes)
+        raise RuntimeError("a mistake of the application")
+
+    told = queue.Queue()
+    client.put("c/old", "v")
+    with client.cache_prefix("c/", on_change=on_change):
+        assert told.get_nowait() == {b"c/old": b"v"}
+        client.put("c/old", "v")
+        client.put("c/empty")
+        assert told.get(timeout=PATIENCE_SECONDS) == {b"c/empty": b""}
+        client.delete_prefix("c/")
+        assert told.get(timeout=PATIENCE_SECONDS) == {b"c/old": None, b"c/empty": None}
+
+
 def test_a_cache_lists_again_after_a_compaction(client, endpoints):
     class Overtaken(Client):
         """A client that injects a delete and a compaction between the initial list and the watch."""
