@@ -44,6 +44,8 @@ class Report(msgspec.Struct):
     tmpfs: bool
     #: The disk's own median latency.
     fsync_ms: float
+    #: The machine's load average before the run, divided by its cores.
+    load_per_core: float
     #: The version of each system that was measured.
     versions: dict[str, str]
     rows: list[Row] = []
@@ -106,7 +108,7 @@ def _judgement(own: Sequence[Row], other: Sequence[Row]) -> str:
     # A rate that the generator limited is only a lower bound, so it cannot lose.
     slower, faster = sorted((own[-1], other[-1]), key=lambda row: row.puts_per_second)
     if slower.limited_by_generator:
-        return "This disk is too fast for the load generator to tell the two apart"
+        return "The load generator is too slow to tell the two apart on this disk"
     if faster.puts_per_second < _CLEAR_FACTOR * slower.puts_per_second:
         return "etcd is about as good on this disk"
     return "zetcd helps on this disk" if faster is own[-1] else "etcd is better on this disk"
@@ -128,6 +130,8 @@ def _failed(rows: Sequence[Row]) -> int:
 
 
 def _notes(report: Report) -> Iterator[str]:
+    if report.load_per_core > 1:
+        yield f"The machine was busy (load average {report.load_per_core:g} per core), which distorts the results."
     if any(each.limited_by_generator for each in report.rows):
         yield "The load generator was the limit in the rows marked with *, so the member may be able to do more."
 

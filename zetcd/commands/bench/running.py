@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import os
 import shutil
 import sys
 from pathlib import Path
@@ -99,6 +100,7 @@ def _measure(plan: Plan, etcd: Etcd | None, meter: Meter, notes: list[str]) -> R
         click.format_filename(plan.directory),
         tmpfs=is_tmpfs(plan.directory),
         fsync_ms=round(1000 * median_sync_seconds(plan.directory), 3),
+        load_per_core=round(os.getloadavg()[0] / (os.cpu_count() or 1), 2),
         versions={"zetcd": f"{__version__} ({kind_of_modules()})"},
         notes=notes,
     )

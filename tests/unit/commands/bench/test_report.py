@@ -15,8 +15,10 @@ def rows(system, rate, *, failed=0, limited=False, delay_ms=0):
     ]
 
 
-def concluded(*groups, tmpfs=False):
-    report = Report("/disk", tmpfs, 10.0, {"zetcd": "1"}, [row for each in groups for row in each])
+def concluded(*groups, tmpfs=False, load=0.1):
+    report = Report(
+        "/disk", tmpfs, 10.0, load, {"zetcd": "1"}, [row for each in groups for row in each]
+    )
     conclude(report)
     return report
 
@@ -31,8 +33,8 @@ def concluded(*groups, tmpfs=False):
         (rows("zetcd", 1000), rows("etcd", 1200), "etcd is about as good"),
         (rows("zetcd", 1000), rows("etcd", 3000), "etcd is better"),
         (rows("zetcd", 3000, failed=1), rows("etcd", 1000), "etcd fails fewer"),
-        (rows("zetcd", 3000), rows("etcd", 1000, limited=True), "This disk is too fast"),
-        (rows("zetcd", 1000, limited=True), rows("etcd", 3000), "This disk is too fast"),
+        (rows("zetcd", 3000), rows("etcd", 1000, limited=True), "The load generator is too slow"),
+        (rows("zetcd", 1000, limited=True), rows("etcd", 3000), "The load generator is too slow"),
         (rows("zetcd", 0, failed=100), rows("etcd", 0, failed=100), "Neither"),
     ],
 )
@@ -50,6 +52,12 @@ def test_without_etcd_nothing_is_said_about_it():
     report = concluded(rows("zetcd", 3000))
     assert report.ratio_to_etcd is None
     assert "etcd" not in report.verdict.replace("zetcd", "")
+
+
+def test_a_busy_machine_is_noted():
+    assert concluded(rows("zetcd", 3000)).notes == []
+    (note,) = concluded(rows("zetcd", 3000), load=2.5).notes
+    assert mentions(note, "2.5")
 
 
 def test_a_tmpfs_gets_no_verdict_on_a_disk():
