@@ -109,16 +109,35 @@ def _check_store_location(config: Config) -> Iterator[Problem]:
         )
 
 
+def seconds_advice(config: Config) -> str:
+    """Return how to write the timeouts that are small enough to have been meant as seconds, or "" if none is."""
+    timeouts = (
+        ("heartbeat-interval", config.heartbeat_interval, 10),
+        ("election-timeout", config.election_timeout, 50),
+    )
+    meant = [f'{key} = "{value}s"' for key, value, most in timeouts if 0 < value <= most]
+    return f"if you meant seconds, write {' and '.join(meant)}" if meant else ""
+
+
 def _check_timings(config: Config) -> Iterator[Problem]:
     heartbeat, election = config.heartbeat_interval, config.election_timeout
+    in_seconds = f"{advice}; otherwise " if (advice := seconds_advice(config)) else ""
     if election < 5 * heartbeat:
         yield Problem(
             "election-timeout",
             str(election),
             f"must be at least 5 times heartbeat-interval ({heartbeat} ms)",
-            f"set election-timeout = {5 * heartbeat} or higher, or reduce heartbeat-interval",
+            f"{in_seconds}set election-timeout = {5 * heartbeat} or higher, or reduce heartbeat-interval",
         )
-    if config.raft.ticks_per_heartbeat > max(1, heartbeat):
+    ticks = config.raft.ticks_per_heartbeat
+    if 0 < heartbeat < ticks == Config().raft.ticks_per_heartbeat:
+        yield Problem(
+            "heartbeat-interval",
+            str(heartbeat),
+            f"is in milliseconds, and must be at least {ticks}",
+            f"{in_seconds}set it to {ticks} or higher, or set ticks-per-heartbeat = {heartbeat} in [raft]",
+        )
+    elif ticks > max(1, heartbeat):
         yield Problem(
             "raft.ticks-per-heartbeat",
             str(config.raft.ticks_per_heartbeat),
@@ -233,6 +252,9 @@ def _address_of(url: str, schemes: tuple[str, ...]) -> HostPort | None:
 
 def _check_membership(config: Config) -> Iterator[Problem]:
     key = "initial-cluster"
+    if not is_member_name(config.name):
+        # The name has its own problem, and the default list is made from it.
+        return
     try:
         members = parse_initial_cluster(config.initial_cluster)
     except ValueError as error:
@@ -247,19 +269,26 @@ def _check_membership(config: Config) -> Iterator[Problem]:
     own = members.get(config.name)
     advertised = tuple(sorted(config.initial_advertise_peer_urls))
     expected = ",".join(f"{config.name}={url}" for url in advertised)
+    repeated = [format_value(name) for name, urls in members.items() if len(urls) > 1]
+    rename = (
+        f"{' and '.join(repeated)} appears more than once, so correct the names, or "
+        if repeated
+        else ""
+    )
     if own is None:
+        names = ", ".join(map(format_value, members))
         yield Problem(
             key,
             format_value(config.initial_cluster),
             f'does not include this node\'s name, "{config.name}"',
-            f'add "{expected}", or set name to one of {", ".join(members) or "its members"}',
+            f'{rename}add "{expected}", or set name to one of {names or "its members"}',
         )
     elif tuple(sorted(own)) != advertised and not may_resolve_equal(own, advertised):
         yield Problem(
             key,
             format_value(config.initial_cluster),
             f'lists URLs for "{config.name}" that do not match initial-advertise-peer-urls ({", ".join(advertised)})',
-            "use the same URLs in both settings",
+            f"{rename}use the same URLs in both settings",
         )
 
 
@@ -270,7 +299,12 @@ def _check_initial_members(members: dict[str, tuple[str, ...]], token: str) -> I
         for url in urls:
             reason = _url_problem(url, PEER_SCHEMES, is_listening=False)
             if reason:
-                yield Problem(key, f"{name}={url}", reason, 'use the format "name=tcp://host:port"')
+                yield Problem(
+                    key,
+                    format_value(f"{name}={url}"),
+                    reason,
+                    'use the format "name=tcp://host:port"',
+                )
             if url in owners:
                 why = (
                     f'this URL is already used by "{owners[url]}"'
@@ -294,8 +328,10 @@ def _check_names(config: Config) -> Iterator[Problem]:
         yield Problem(
             "name",
             format_value(config.name),
-            "must consist of printable characters, with no commas or equals signs",
-            'for example "node0"',
+            "must consist of printable characters, with no commas or equals signs"
+            if config.name
+            else "must not be empty",
+            'use this member\'s name in initial-cluster, for example "node0"',
         )
     if not config.initial_cluster_token:
         yield Problem("initial-cluster-token", '""', "must not be empty", 'use "etcd-cluster"')

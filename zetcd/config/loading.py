@@ -25,6 +25,7 @@ from zetcd.common.presence import is_dir
 from zetcd.common.saved_text import decode_text, with_newlines
 from zetcd.config.certificate_checks import check_default_urls, with_native_port_closed
 from zetcd.config.cross_checks import needed_limits, validate, validate_initial_member
+from zetcd.config.pasted import pasted_at_error
 from zetcd.config.rules import Section, format_value, key_of, read_section, unknown_key
 from zetcd.config.tree import SECTIONS, Config
 from zetcd.config.urls import format_initial_cluster, parse_initial_cluster, with_address
@@ -185,6 +186,13 @@ def parse_config(text: str, source: str = "") -> Config:
             problem = Problem(
                 "syntax", "", "the file contains etcd environment variables, not TOML", mend
             )
+        elif text.lstrip().startswith("```"):
+            why = "the file starts with a Markdown code fence"
+            problem = Problem("syntax", "", why, "delete the lines that start with ```")
+        elif pasted := pasted_at_error(text, error):
+            problem = Problem(
+                "syntax", "", f"{error}, which is the character {pasted[0]}", pasted[1]
+            )
         raise ConfigError(problems=[problem], source=source) from error
     return config_from_table(table, source)
 
@@ -203,6 +211,8 @@ def config_from_table(table: Mapping[str, object], source: str = "") -> Config:
         config = _with_readable_cluster(config)
     # An unreadable value has been replaced by its default, so further problems with that setting would mislead.
     unreadable = {each.key for each in problems}
+    if unreadable & {"name", "listen-peer-urls", "initial-advertise-peer-urls"}:
+        unreadable.add("initial-cluster")
     found = validate(config, is_member=is_member)
     problems += (_as_written(each, table) for each in found if each.key not in unreadable)
     if problems:
@@ -236,7 +246,7 @@ def bootstrap_config_from_table(table: Mapping[str, object]) -> Config:
 def _read(table: Mapping[str, object], problems: list[Problem]) -> Config:
     values = read_section(Config, table, "", problems, _SECTION_HINTS)
     for name, content in table.items():
-        if isinstance(content, dict):
+        if isinstance(content, dict) and name not in _keys_of(Config):
             _read_actor(name, content, values, problems)
         elif name in _SECTION_NAMES:
             problems[:] = [each for each in problems if each.key != name]

@@ -8,7 +8,8 @@ from __future__ import annotations
 
 import difflib
 import json
-from collections.abc import Iterable, Mapping
+from collections.abc import Iterable, Iterator, Mapping
+from contextlib import suppress
 from dataclasses import MISSING, Field, dataclass, field, fields
 from datetime import date, time
 from typing import Any, ClassVar, Final, Protocol, TypeVar, cast
@@ -22,6 +23,10 @@ T = TypeVar("T")
 BYTES: Final = "bytes"
 #: The length, in seconds, of each unit in which a numeric setting may measure time.
 _TIME_UNITS: Final = {"milliseconds": 0.001, "seconds": 1.0, "years": 365 * 86_400.0}
+
+_TRUTH: Final = dict.fromkeys(("true", "yes", "on"), True) | dict.fromkeys(
+    ("false", "no", "off"), False
+)
 
 
 class Section(Protocol):
@@ -157,9 +162,9 @@ def read_section(
     known = {key_of(each.name): each for each in fields(kind) if "rule" in each.metadata}
     values: dict[str, object] = {}
     for key, value in table.items():
-        if isinstance(value, dict):
-            continue
         declared = known.get(key)
+        if isinstance(value, dict) and (prefix or declared is None):
+            continue
         if declared is None:
             problems.append(unknown_key(key, value, known, prefix, places.get(key, "")))
             continue
@@ -167,7 +172,7 @@ def read_section(
             values[declared.name] = _convert(value, declared)
         except ValueError as error:
             problems.append(
-                Problem(prefix + key, format_value(value), str(error), _example(declared))
+                Problem(prefix + key, format_value(value), str(error), _correction(value, declared))
             )
     return values
 
@@ -191,8 +196,10 @@ def unknown_key(
 
 def value_text(value: object) -> str:
     """Format a setting's value for a message. JSON spells it as TOML does, and a member loads no TOML writer."""
-    is_plain = isinstance(value, (bool, str, list, tuple))
-    return json.dumps(value, ensure_ascii=False, default=str) if is_plain else repr(value)
+    if not isinstance(value, (bool, str, list, tuple)):
+        return repr(value)
+    text = json.dumps(value, ensure_ascii=False, default=str)
+    return "".join(each if each.isprintable() else json.dumps(each)[1:-1] for each in text)
 
 
 def format_value(value: object) -> str:
@@ -203,6 +210,8 @@ def format_value(value: object) -> str:
 
 #: Invalid values are truncated to this many characters in error messages.
 _SHOWN_MAX: Final = 120
+#: A corrected value is meant to be copied, so it is shown whole, up to this many characters.
+_CORRECTION_MAX: Final = 2_000
 
 
 def _rule(declared: Field[Any]) -> Rule:
@@ -276,6 +285,42 @@ def _convert_list(value: object) -> tuple[str, ...]:
     if isinstance(value, list) and all(isinstance(part, str) for part in value):
         return tuple(value)
     raise ValueError("must be a list of strings")
+
+
+def _correction(value: object, declared: Field[Any]) -> str:
+    """Return advice for a value of the wrong type. It keeps the value if the right type can express it."""
+    for meant in _readings(value, declared):
+        with suppress(ValueError, OverflowError):
+            is_valid = _is_within(_rule(declared), _convert(meant, declared))
+            if is_valid and len(text := value_text(meant)) <= _CORRECTION_MAX:
+                return f"did you mean {key_of(declared.name)} = {text}?"
+    return _example(declared) if declared.default != "" else "write it as one text in quotes"
+
+
+def _readings(value: object, declared: Field[Any]) -> Iterator[object]:
+    """Yield what ``value`` may have been meant as."""
+    if isinstance(value, dict):
+        if declared.name == "initial_cluster" and all(isinstance(e, str) for e in value.values()):
+            yield ",".join(f"{name}={url}" for name, url in value.items())
+    elif isinstance(value, list):
+        if len(value) == 1:
+            yield value[0]
+        elif value and all(isinstance(each, str) for each in value):
+            yield ",".join(value)
+    elif isinstance(value, str):
+        if value.lower() in _TRUTH:
+            yield _TRUTH[value.lower()]
+        for kind in (int, float):
+            with suppress(ValueError):
+                yield kind(value)
+        yield f"{value}s"
+    elif isinstance(value, (int, float)):
+        if isinstance(value, float) and value.is_integer():
+            yield int(value)
+        if isinstance(declared.default, bool) and value in (0, 1):
+            yield bool(value)
+        yield value_text(value)
+        yield f"{value}s"
 
 
 def _example(declared: Field[Any]) -> str:

@@ -10,14 +10,24 @@ from typing import Final
 
 from zetcd.config.auth_token import parse_auth_token
 from zetcd.config.cipher_suites import OBSOLETE_NAMES, openssl_ciphers
+from zetcd.config.cross_checks import seconds_advice
+from zetcd.config.pasted import pasted_character
 from zetcd.config.rules import BYTES, Section, format_value, key_of, unit_of
 from zetcd.config.sections import KIB, MIB
 from zetcd.config.tree import SECTIONS, Config
-from zetcd.config.urls import CLIENT_SCHEMES, PEER_SCHEMES, HostPort, is_unix_socket, parse_url
+from zetcd.config.urls import (
+    CLIENT_SCHEMES,
+    PEER_SCHEMES,
+    HostPort,
+    is_unix_socket,
+    parse_initial_cluster,
+    parse_url,
+)
 from zetcd.errors import Problem
 
 #: Recommended maximum request size, as in etcd. Larger requests delay heartbeats.
 _REQUEST_BYTES_RECOMMENDED: Final = 10 * MIB
+_ELECTION_MS_IMPLAUSIBLE: Final = 50
 _ADVERTISED: Final = (
     ("initial_advertise_peer_urls", PEER_SCHEMES, "other members"),
     ("advertise_client_urls", CLIENT_SCHEMES, "clients on other machines"),
@@ -54,6 +64,11 @@ def config_warnings(config: Config) -> Iterator[Problem]:
             "large requests delay heartbeats and may trigger elections",
             f"the recommended maximum is {_REQUEST_BYTES_RECOMMENDED}",
         )
+    if config.election_timeout <= _ELECTION_MS_IMPLAUSIBLE:
+        why = "is in milliseconds, so a short delay causes an election"
+        yield Problem("election-timeout", str(config.election_timeout), why, seconds_advice(config))
+    yield from _repeated_names(config)
+    yield from _pasted_characters(config)
     yield from _unexpanded_paths(config)
     yield from _tiny_sizes(config)
     yield from _slowed_disk(config)
@@ -76,6 +91,28 @@ def _settings(config: Config) -> Iterator[tuple[str, object, str]]:
                 value = getattr(section, declared.name)
                 for each in value if isinstance(value, tuple) else (value,):
                     yield key_of(prefix + declared.name), each, unit_of(declared)
+
+
+def _repeated_names(config: Config) -> Iterator[Problem]:
+    """Point out the other members that have several URLs. This member's own are confirmed by what it advertises."""
+    members = parse_initial_cluster(config.initial_cluster)
+    for name, urls in members.items():
+        if name != config.name and len(urls) > len(config.initial_advertise_peer_urls):
+            yield Problem(
+                "initial-cluster",
+                format_value(config.initial_cluster),
+                f"lists {format_value(name)} {len(urls)} times, which makes one member with {len(urls)} URLs, in a "
+                f"cluster of {len(members)}",
+                "if these are different members, give each its own name",
+            )
+
+
+def _pasted_characters(config: Config) -> Iterator[Problem]:
+    for key, value, _ in _settings(config):
+        # As for `_unexpanded_paths`, one warning covers the data directory and the paths inside it.
+        if pasted := pasted_character(str(value).removeprefix(f"{config.data_dir}/")):
+            why = f"contains the character {pasted[0]}"
+            yield Problem(key, format_value(value), why, f"unless that is intended, {pasted[1]}")
 
 
 def _unexpanded_paths(config: Config) -> Iterator[Problem]:
