@@ -112,6 +112,7 @@ from zetcd.runtime.peers.links import (
     KIND_CONTROL,
     KIND_JOIN,
     KIND_OTHER_CLUSTER,
+    KIND_OTHER_MEMBER,
     KIND_SNAPSHOT,
     PeerFrame,
     PeerLinks,
@@ -419,7 +420,7 @@ class RaftActor(Actor):
             if frame.kind == KIND_JOIN:
                 applied = 0 if core is None else core.status().applied
                 peers.respond_to_join(frame.body, applied, now)
-            elif frame.kind == KIND_OTHER_CLUSTER:
+            elif frame.kind in (KIND_OTHER_CLUSTER, KIND_OTHER_MEMBER):
                 peers.handle_other_cluster(frame)
             elif frame.log_version < LOG_VERSION_OF_PEERS_MIN:
                 self._versions.log_refusal(frame.sender, peers.table.table.members, now)

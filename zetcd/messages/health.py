@@ -251,6 +251,19 @@ class Distance(Message, frozen=True):
     clock_ahead_ms: int = 0
 
 
+class OtherCluster(Message, frozen=True):
+    """The member list of a node that has a different cluster id."""
+
+    cluster_id: int
+    #: The node's id in its own cluster.
+    sender: NodeID
+    members: tuple[Member, ...] = ()
+
+    def node(self) -> Member:
+        """Return the node's own entry in its list."""
+        return next((each for each in self.members if each.id == self.sender), Member(self.sender))
+
+
 class MemberReport(Message, frozen=True):
     """The status report that each member sends to all other members twice per second."""
 
@@ -296,6 +309,8 @@ class MemberReport(Message, frozen=True):
     moved: tuple[tuple[NodeID, tuple[str, ...]], ...] = ()
     #: The peer URLs in this member's configuration, if the member table has none of them.
     configured_urls: tuple[str, ...] = ()
+    #: The nodes of other clusters that contact this member, or that run at the URL of a member that it waits for.
+    other_clusters: tuple[OtherCluster, ...] = ()
 
 
 class ClusterView(Message, frozen=True, tag=254):

@@ -12,7 +12,8 @@ from typing import Final
 from msgspec.structs import replace
 
 from zetcd import __version__
-from zetcd.actors.raft.history_log import describe
+from zetcd.actors.raft.first_start_log import FirstStartLog
+from zetcd.actors.raft.history_log import describe, other_histories
 from zetcd.actors.raft.peer_log import PeerLog
 from zetcd.actors.raft.peers import Peers
 from zetcd.common.scalars import Index, NodeID, Term
@@ -65,6 +66,7 @@ class HealthExchange:
         self._record_round_trip = record_round_trip
         self._distances = PeerTimings(self._node_id)
         self._peer_log = PeerLog(self._fresh_seconds, PeerTimeouts.of(config).exchange)
+        self._first_start_log = FirstStartLog()
         self._peers = peers
         self._links = links
         self._condition = NodeCondition()
@@ -158,6 +160,7 @@ class HealthExchange:
         self._peer_log.check(members, self._peers.last_contact, now)
         self._peer_log.check_connections(members, self._links.is_connected, now)
         self._peer_log.check_clocks(view.own.distances)
+        self._first_start_log.check(view, now)
         self._send(view.own)
         return view
 
@@ -216,7 +219,7 @@ class HealthExchange:
             for report, _ in self._reports.values()
             if own and report.history not in (0, own)
         }
-        return reported | {each.sender: describe(each.history) for each in core.foreign_greetings()}
+        return reported | {each.sender: describe(each.history) for each in other_histories(core)}
 
     def _report(
         self, core: RawNode | None, heard: frozenset[NodeID], foreign: dict[NodeID, str], now: float
@@ -274,6 +277,7 @@ class HealthExchange:
             is_outdated=core.history.is_outdated,
             moved=tuple(each for each in self._peers.table.moved().items() if each[0] in heard),
             configured_urls=self._peers.moved().get(self._node_id, ()),
+            other_clusters=self._peers.other_clusters(now),
         )
 
     def _is_leaderless(self, follower: NodeID, now: float) -> bool:

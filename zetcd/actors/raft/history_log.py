@@ -45,6 +45,11 @@ def describe(history: History) -> str:
     return f"{history.id:016x} ({beginning})" if history.id else f"without an id ({beginning})"
 
 
+def other_histories(core: RawNode) -> list[Greeting]:
+    """Return the greetings of the members that are ignored for their data. An empty log has no history yet."""
+    return [each for each in core.foreign_greetings() if not each.is_empty]
+
+
 def dismiss_command(config: Config, history: History) -> str:
     """Return the command that makes this member permanently ignore ``history``."""
     words = ["zetcdutl", "dismiss-history", f"{history.id:016x}", "--data-dir", config.data_dir]
@@ -97,7 +102,7 @@ class HistoryLog:
         if state.is_outdated and not self._is_outdated:
             self._log.warning(_OUTDATED, commit_index=core.committed)
         self._is_outdated = state.is_outdated
-        if not core.foreign_greetings() and state.divergence is None:
+        if not other_histories(core) and state.divergence is None:
             self._next_warning = None
         elif self._next_warning is None:
             self._next_warning = now + _WARNING_DELAY_SECONDS
@@ -132,7 +137,7 @@ class HistoryLog:
                 "acknowledged writes. Run zetcd recover, which prints a plan, or see 'An old disk' "
                 "in `zetcd manual troubleshooting`",
             )
-        for each in core.foreign_greetings():
+        for each in other_histories(core):
             self._log.warning(
                 "ignoring a member with a different cluster history and different data",
                 member=f"{each.sender:016x}",

@@ -57,6 +57,10 @@ _NO_LEADER_ADVICE: Final = (
     "and recover the cluster from a member that still has its data (zetcdutl force-new-cluster) or from a "
     "backup (see zetcd manual backups)"
 )
+_NEVER_STARTED_ADVICE: Final = (
+    "If the cluster has never been in service, move this member's empty data directory aside, and start it "
+    "without join and with initial-cluster-state=new"
+)
 _OUTDATED: Final = (
     "this member's log is outdated: another member knows of a newer one. It cannot vote until it has "
     "caught up with a leader, and there is no leader"
@@ -152,7 +156,8 @@ class NewLogNotice:
             advice = _FOUNDERS_ADVICE + ("" if waiting.restored_revision else f". {_JOIN_ADVICE}")
             self._log.warning(_FOUNDERS_MISSING, missing=missing, mend=advice)
         else:
-            self._log.warning(_NO_LEADER, missing=missing, mend=_NO_LEADER_ADVICE)
+            advice = _NO_LEADER_ADVICE + ("" if core.committed else f". {_NEVER_STARTED_ADVICE}")
+            self._log.warning(_NO_LEADER, missing=missing, mend=advice)
 
     def _explain_restore(self, core: RawNode, waiting: RecoveryStatus) -> None:
         """Log why the members that were restored from a snapshot cannot form a cluster with the others.

@@ -6,6 +6,7 @@
 - If this member has moved, it also looks for unresponsive peers at their URLs in ``initial-cluster``.
 - A removed member is notified of its removal and otherwise ignored (`PeerRejected`).
 - A node that is about to join can request the member list (`MembersQuery`).
+- This member requests the member lists of nodes that may have a different cluster id (`OtherClusters`).
 
 This code must never block. It must also rate-limit its responses, because anyone can send it frames.
 """
@@ -19,6 +20,7 @@ import structlog
 from msgspec.structs import replace
 
 from zetcd import __version__
+from zetcd.actors.raft.other_clusters import OtherClusters
 from zetcd.actors.raft.stalls import Stalls
 from zetcd.common.scalars import Index, NodeID
 from zetcd.common.version import API_VERSION
@@ -31,6 +33,7 @@ from zetcd.messages.base import Message
 from zetcd.messages.cluster import Member
 from zetcd.messages.codec import DECODE_ERRORS, UnionDecoder, encode
 from zetcd.messages.digest import DigestQuery, DigestResult
+from zetcd.messages.health import OtherCluster
 from zetcd.messages.node import (
     MembersQuery,
     MembersResponse,
@@ -43,7 +46,14 @@ from zetcd.messages.node import (
     ResolveNames,
 )
 from zetcd.messages.raft import Greeting, InstallSnapshot
-from zetcd.runtime.peers.links import KIND_CONTROL, KIND_JOIN, KIND_RAFT, PeerFrame, PeerLinks
+from zetcd.runtime.peers.links import (
+    KIND_CONTROL,
+    KIND_JOIN,
+    KIND_OTHER_CLUSTER,
+    KIND_RAFT,
+    PeerFrame,
+    PeerLinks,
+)
 from zetcd.runtime.peers.times import PeerTimeouts
 
 _JOIN_DECODER: Final = UnionDecoder(PeerJoin)
@@ -98,6 +108,7 @@ class Peers:
         self._send_to_supervisor = send_to_supervisor
         self._addresses = AddressBook()
         self._stalls = Stalls(PeerTimeouts.of(config))
+        self._others = OtherClusters(config.cluster_id(), config.election_timeout / 1000, now)
         self._next_maintenance = now
         #: The URL currently in use for each member that has more than one.
         self._in_use: dict[NodeID, str] = {}
@@ -163,13 +174,31 @@ class Peers:
         return not core.is_foreign(sender)
 
     def handle_other_cluster(self, frame: PeerFrame) -> None:
-        """Handle a control frame from a different cluster in which some member has the same id as this member."""
+        """Handle a control frame from a different cluster."""
         try:
             message = _CONTROL_DECODER.decode(frame.body)
         except DECODE_ERRORS:
             return
         if self._core is not None and isinstance(message, PeerIntroduction) and message.peer_urls:
-            self._core.handle_greeting(frame.sender, message.greeting, is_of_cluster=False)
+            self._others.introduced(frame.sender, message.peer_urls)
+            if frame.kind == KIND_OTHER_CLUSTER:
+                self._core.handle_greeting(frame.sender, message.greeting, is_of_cluster=False)
+
+    def _query_other_clusters(self, core: RawNode, now: float) -> None:
+        """Request the member lists of callers from other clusters, and of members that may never have joined."""
+        query = encode(MembersQuery(self._introduction.peer_urls))
+        for urls in self._others.take_callers(now):
+            self._links.send_once(self._non_member_addresses(urls, now), 0, query, kind=KIND_JOIN)
+        is_new = not core.leader and core.recovery_status() is not None
+        heard = self.connected(now) | {self._node_id}
+        for each in self.table.table.members:
+            # A member has no name until it has started in this cluster.
+            if (is_new or not each.name) and each.id not in heard:
+                self._links.send(each.id, query, kind=KIND_JOIN)
+
+    def other_clusters(self, now: float) -> tuple[OtherCluster, ...]:
+        """Return the member lists of the nodes that have recently answered with a different cluster id."""
+        return self._others.current([self.table.urls_of(each) for each in self.connected(now)], now)
 
     def _greet_foreign(self, greeting: Greeting, urls: tuple[str, ...], now: float) -> None:
         if now >= self._next_rejection:
@@ -260,6 +289,8 @@ class Peers:
         self.log_warnings(now)
         self.introduce(now)
         self.notify_removed(now)
+        if self._core is not None and self._others.is_due(now):
+            self._query_other_clusters(self._core, now)
         return self._maintain_links(now)
 
     def _maintain_links(self, now: float) -> MemberTable | None:
@@ -411,12 +442,14 @@ class Peers:
         self._links.send_once(urls, sender, encode(rejected), kind=KIND_CONTROL)
 
     def respond_to_join(self, body: memoryview, applied: Index, now: float) -> None:
-        """Send the member list to a joining node. The node retries its query if the response is lost."""
+        """Send the member list to a node that asks, and retries if the response is lost, or record its answer."""
         try:
             query = _JOIN_DECODER.decode(body)
         except DECODE_ERRORS as error:
             self.record_malformed(0, error)
             return
+        if isinstance(query, MembersResponse):
+            self._others.answered(query, now)
         members = self.table.table.members
         if not isinstance(query, MembersQuery) or not members or now < self._next_response:
             return

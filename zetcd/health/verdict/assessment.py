@@ -10,6 +10,7 @@ from zetcd.health.verdict import Finding, Severity, Standby, Status, Step, Verdi
 from zetcd.health.verdict.counterpart import replicators_of
 from zetcd.health.verdict.evidence import failures_of, reason_of
 from zetcd.health.verdict.findings import findings_of, is_leader_busy
+from zetcd.health.verdict.first_start import CODES as FIRST_START_CODES
 from zetcd.health.verdict.repairs import has_no_store, without_members
 from zetcd.health.verdict.roster import Roster, roster_of
 from zetcd.health.verdict.service import adapt_to_deployment
@@ -93,9 +94,16 @@ def most_informed(verdicts: Sequence[Verdict]) -> Verdict:
         step = Step(
             "Make sure that all --endpoints belong to the same cluster. Do not delete any member's data."
         )
+        # Each side describes the same mistake, so one account is enough.
+        accounts = (
+            [e for e in each.findings if e.code in FIRST_START_CODES] for each in (best, *verdicts)
+        )
+        causes = next(filter(None, accounts), [])
+        if causes:
+            step = Step("The next finding gives the cause.")
         return unknown_verdict(
             "The responses came from more than one cluster.",
-            (_split_finding("clusters", sides, step),),
+            (_split_finding("clusters", sides, step), *causes),
         )
     if len(histories) > 1:
         sides = {

@@ -52,6 +52,7 @@ _STATE_CODES: Final = {
 def findings_of(roster: Roster, now: float) -> tuple[Finding, ...]:
     """Return all findings, most severe first. ``now`` is the Unix time in seconds."""
     found = [
+        *roster.first_start,
         *_histories(roster),
         *conflict_findings(roster),
         *_contradictions(roster),
@@ -163,6 +164,9 @@ def _leader_elsewhere(roster: Roster) -> MemberHealth | None:
 
 
 def _no_quorum(roster: Roster) -> Finding:
+    if not roster.own.history and any(e.severity is Severity.CRITICAL for e in roster.first_start):
+        text = "No member can vote until the first start has succeeded."
+        return Finding(codes.NO_QUORUM, Severity.CRITICAL, text, (), _ids(roster.voters))
     foreign = [each for each in roster.voters if each.state is MemberState.FOREIGN]
     absent = [each for each in roster.voters if not each.answers and each not in foreign]
     recovering = [each for each in roster.voters if each.state is MemberState.RECOVERING]
@@ -220,6 +224,7 @@ def _member_findings(member: MemberHealth, roster: Roster) -> Iterator[Finding]:
     if roster.voting_count < roster.quorum and not (member.is_learner or member.votes):
         return
     if member.state is MemberState.FOREIGN:
+        yield from _displaced(member, roster)
         return
     if not member.answers:
         yield _absent(member, roster)
@@ -227,6 +232,16 @@ def _member_findings(member: MemberHealth, roster: Roster) -> Iterator[Finding]:
         yield _learner(member, roster)
     elif member.state is not MemberState.OK and not is_repairing(member, roster):
         yield _not_counting(member, roster.reports.get(member.id))
+
+
+def _displaced(member: MemberHealth, roster: Roster) -> Iterator[Finding]:
+    """Report a member in whose place another cluster runs, unless a more specific finding names it."""
+    histories = {f"{each:x}" for each in foreign_histories(roster.reports.values())}
+    named = {each for finding in roster.first_start for each in finding.members}
+    if member.id not in {*histories, *named, *roster.reports}:
+        text = f"A member of another cluster runs at the peer URL of {label(member)}."
+        step = Step('See "Two histories" in `zetcd manual troubleshooting`.')
+        yield Finding(codes.MEMBER_MISSING, Severity.WARNING, text, (step,), (member.id,))
 
 
 def _absent(member: MemberHealth, roster: Roster) -> Finding:

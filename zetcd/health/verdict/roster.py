@@ -7,7 +7,8 @@ from typing import Final, NamedTuple
 
 from zetcd.common.version import LOG_VERSION, first_release_with
 from zetcd.health.serving import Obstacle, Requirement, ServingState
-from zetcd.health.verdict import Certificate, MemberHealth, MemberState, quorum_of
+from zetcd.health.verdict import Certificate, Finding, MemberHealth, MemberState, quorum_of
+from zetcd.health.verdict.first_start import entry_for, first_start_findings
 from zetcd.health.words import timestamp
 from zetcd.messages.cluster import AlarmMember
 from zetcd.messages.health import ClusterView, Follower, MemberReport
@@ -30,6 +31,8 @@ class Roster(NamedTuple):
     leader_report: MemberReport | None
     #: The ids of the members whose latest report indicated that they will not attempt any further repairs.
     at_damage_limit: tuple[str, ...] = ()
+    #: The mistakes that keep members from forming one cluster.
+    first_start: tuple[Finding, ...] = ()
 
     @property
     def voters(self) -> list[MemberHealth]:
@@ -100,6 +103,7 @@ def roster_of(view: ClusterView) -> Roster:
         leader=next((each for each in members if each.is_leader), None),
         leader_report=lead,
         at_damage_limit=tuple(f"{number:x}" for number in view.at_damage_limit),
+        first_start=tuple(first_start_findings(view)),
     )
 
 
@@ -137,11 +141,7 @@ def _member(
     version = report.version if report else dict(view.versions).get(seen.id, "")
     condition = None if report is None else report.condition
     state = _state(seen, report, has_started=name != "" or report is not None)
-    if (
-        not seen.is_active
-        and report is None
-        and seen.id in foreign_histories((*view.reports, view.own))
-    ):
+    if not seen.is_active and report is None and _is_foreign(seen.id, view):
         state = MemberState.FOREIGN
     return MemberHealth(
         id=f"{seen.id:x}",
@@ -162,6 +162,13 @@ def _member(
             for use, expires in (condition.certificates if condition else ())
         ),
     )
+
+
+def _is_foreign(member: int, view: ClusterView) -> bool:
+    """Return whether what runs in a member's place has another history, or another cluster id."""
+    reports = (*view.reports, view.own)
+    entries = (entry_for(e.node(), view.members) for each in reports for e in each.other_clusters)
+    return member in foreign_histories(reports) or any(e and e.id == member for e in entries)
 
 
 def _state(seen: Follower, report: MemberReport | None, *, has_started: bool) -> MemberState:

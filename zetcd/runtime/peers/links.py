@@ -60,6 +60,8 @@ _NO_MESSAGE: Final = b"\x90"
 #: Marks a `KIND_CONTROL` frame that is addressed to this member's id but comes from another cluster. This kind is
 #: internal, and is never sent.
 KIND_OTHER_CLUSTER: Final = 256
+#: The same for a frame that is addressed to another id.
+KIND_OTHER_MEMBER: Final = 257
 
 #: The maximum number of frames queued on the connection for urgent messages. This is enough for a few seconds of
 #: heartbeats and responses.
@@ -552,8 +554,9 @@ class ZmqPeerLinks(ZmqPeerSender):
                 f"cluster ID mismatch: member {sender:016x} belongs to cluster {cluster_id:016x}, but this node "
                 f"belongs to cluster {self._cluster_id:016x}"
             )
-            if kind == KIND_CONTROL and to == self._node_id:
-                return PeerFrame(sender, KIND_OTHER_CLUSTER, body)
+            if kind == KIND_CONTROL:
+                marked = KIND_OTHER_CLUSTER if to == self._node_id else KIND_OTHER_MEMBER
+                return PeerFrame(sender, marked, body)
         elif to != self._node_id:
             self._reject(
                 f"member {sender:016x} sent a frame addressed to member {to:016x}, but this node is member "

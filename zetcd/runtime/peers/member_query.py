@@ -231,7 +231,15 @@ class _MemberQueries:
         cluster = self._joining.initial_cluster or {}
         owners = {url: name for name, urls in cluster.items() for url in urls}
         connected = {owners.get(url, url) for url in self._connected_urls()}
-        return len(connected) > len(self._responses) + len(self._requesters)
+        # A member that waits for its first leader both responds and queries.
+        responders = {
+            frozenset(member.peer_urls)
+            for each in self._responses.values()
+            for member in each.members
+            if member.id == each.sender
+        }
+        requesters = set(map(frozenset, self._requesters)) - responders
+        return len(connected) > len(self._responses) + len(requesters)
 
     def _query_all(self, seconds: float) -> None:
         self._connect_resolved(time.monotonic())

@@ -1,0 +1,196 @@
+"""Findings about members whose first start had the wrong settings. The raft actor also logs them.
+
+A member derives its cluster id from ``initial-cluster`` and ``initial-cluster-token``, and stores it. The members that
+disagree are found by comparing their member lists. No step deletes anything.
+"""
+
+from __future__ import annotations
+
+import json
+import shlex
+from collections.abc import Iterable, Iterator, Sequence
+from typing import Final
+
+from zetcd.health.verdict import Finding, Severity, Step, codes
+from zetcd.messages.cluster import Member
+from zetcd.messages.damage import Part
+from zetcd.messages.health import ClusterView, OtherCluster
+from zetcd.messages.raft import BOOTSTRAP_TERM
+from zetcd.messages.request_text import printable
+
+CODES: Final = (codes.INITIAL_SETTINGS_DIFFER, codes.MEMBER_NOT_JOINED, codes.MEMBER_NOT_FOUNDING)
+_ASIDE: Final = "move its data directory aside (and its wal-dir, if that is separate)"
+_RESTORED: Final = Step(
+    "If you were restoring a backup, instead restore it again on every member, with the same --initial-cluster and "
+    "--initial-cluster-token."
+)
+
+
+def first_start_findings(view: ClusterView) -> Iterator[Finding]:
+    """Yield a finding for each mistake that keeps members from forming one cluster."""
+    reports = (view.own, *view.reports)
+    own = OtherCluster(view.cluster_id, view.own.id, view.members)
+    has_begun = _has_served(own) or any(each.term > BOOTSTRAP_TERM for each in reports)
+    clusters: dict[int, dict[int, OtherCluster]] = {}
+    for report in reports if view.members else ():
+        for each in report.other_clusters:
+            clusters.setdefault(each.cluster_id, {}).setdefault(each.sender, each)
+    for _, answers in sorted(clusters.items()):
+        others = sorted(answers.values(), key=lambda each: each.node().name)
+        running = next(filter(_has_served, others), None)
+        if not has_begun and running is None:
+            yield _settings_differ(own, others)
+        elif running is not None and (not has_begun or _awaits(running, own.node())):
+            yield _not_joined(own, running, Severity.CRITICAL, own.node())
+        elif has_begun:
+            # If both have served, only an unused entry in the member list shows which cluster is the intended one.
+            for each in others:
+                if running is None or _awaits(own, each.node()):
+                    entry = entry_for(each.node(), own.members)
+                    severity = Severity.NOTE if entry is None else Severity.WARNING
+                    yield _not_joined(each, own, severity, entry)
+    if not has_begun:
+        yield from _not_founding(view)
+
+
+def entry_for(node: Member, members: Iterable[Member]) -> Member | None:
+    """Return the one of ``members`` that has a peer URL of ``node``. Ids mean nothing across clusters."""
+    return next((each for each in members if set(each.peer_urls) & set(node.peer_urls)), None)
+
+
+def _has_served(cluster: OtherCluster) -> bool:
+    return any(each.client_urls or each.native_urls for each in cluster.members)
+
+
+def _awaits(cluster: OtherCluster, node: Member) -> bool:
+    """Return whether ``node`` was added to ``cluster``, but has never started in it."""
+    entry = entry_for(node, cluster.members)
+    return entry is not None and not entry.name
+
+
+def _name(member: Member) -> str:
+    return printable(member.name) or f"{member.id:x}"
+
+
+def _entries(members: Iterable[Member]) -> str:
+    ordered = sorted(members, key=lambda each: each.name)
+    return ",".join(f"{each.name}={url}" for each in ordered for url in each.peer_urls)
+
+
+def _only_in(one: OtherCluster, other: OtherCluster) -> str:
+    """Return the entries of ``one`` that ``other`` lacks. Names do not affect the ids."""
+    known = [set(each.peer_urls) for each in other.members]
+    return printable(_entries(each for each in one.members if set(each.peer_urls) not in known))
+
+
+def _settings_differ(own: OtherCluster, others: Sequence[OtherCluster]) -> Finding:
+    here, there = _name(own.node()), " and ".join(_name(each.node()) for each in others)
+    sides = ((here, _only_in(own, others[0])), (there, _only_in(others[0], own)))
+    details = [f" Only on {who}, it has {entries}." for who, entries in sides if entries]
+    setting = "the setting initial-cluster" + ("" if details else "-token")
+    text = f"The cluster cannot start, because {setting} on {here} differs from that on {there}."
+    steps = (
+        Step(f'Make {setting} the same on all members, and leave initial-cluster-state at "new".'),
+        Step(
+            f"A member keeps the value of its first start. So stop each member that had a wrong one, {_ASIDE}, "
+            "and start it again."
+        ),
+        _RESTORED,
+    )
+    entries = (entry_for(each.node(), own.members) for each in others)
+    ids = tuple(f"{each.id:x}" for each in entries if each is not None)
+    return Finding(
+        codes.INITIAL_SETTINGS_DIFFER, Severity.CRITICAL, text + "".join(details), steps, ids
+    )
+
+
+def _not_joined(
+    stray: OtherCluster, running: OtherCluster, severity: Severity, about: Member | None
+) -> Finding:
+    """Explain how the node that answered for ``stray`` joins ``running``."""
+    node = stray.node()
+    name, host = _name(node), _name(running.node())
+    entry = entry_for(node, running.members)
+    cause = 'it first started before it was added, or without initial-cluster-state = "existing"'
+    if entry is not None and entry.name:
+        cause = "it started without data, and with another initial-cluster or initial-cluster-token"
+    text = (
+        f"{name} has founded a separate cluster instead of joining that of {host}, because {cause}."
+    )
+    steps = []
+    if _has_served(stray):
+        steps.append(
+            Step(f"Save any keys that clients wrote to {name}, because they will not be merged.")
+        )
+    steps.append(Step(f"Stop {name}, and {_ASIDE}."))
+    if entry is None:
+        steps.append(_add_step(node, running))
+    peers = [each for each in running.members if each.name not in ("", node.name) and each != entry]
+    listed = printable(json.dumps(_entries([*peers, node]), ensure_ascii=False))
+    steps.append(
+        Step(
+            f'Start {name} with initial-cluster-state = "existing" and initial-cluster = {listed}.'
+        )
+    )
+    if entry is None and len(running.members) == 1:
+        steps.append(
+            Step(
+                f"If they were meant to start a new cluster together, {host} has the wrong initial-cluster. Instead "
+                f"of the steps above, correct that, stop {host}, {_ASIDE}, and start it again without its keys."
+            )
+        )
+    elif entry is None:
+        other = f"If {host} belongs to an unrelated cluster, add nothing, and correct initial-cluster on {name}."
+        steps.append(Step(other))
+    elif entry.name:
+        steps.append(_RESTORED)
+    ids = () if about is None else (f"{about.id:x}",)
+    return Finding(codes.MEMBER_NOT_JOINED, severity, text, tuple(steps), ids)
+
+
+def _add_step(node: Member, running: OtherCluster) -> Step:
+    name, host = _name(node), _name(running.node())
+    urls = shlex.quote(printable(f"--peer-urls={','.join(node.peer_urls)}"))
+    namesake = next((each for each in running.members if each.name == node.name), None)
+    if namesake is not None:
+        return Step(
+            f"The cluster has a member named {name} at another URL. Correct the name or the URL. Only if that "
+            f"member has moved here, run this against {host}:",
+            f"zetcdctl member update {namesake.id:x} {urls}",
+        )
+    typed = "-- " * name.startswith("-") + shlex.quote(name)
+    return Step(
+        f"Add it, with the endpoint of {host}, and promote it once it has joined:",
+        f"zetcdctl member add --learner {urls} {typed}",
+    )
+
+
+def _not_founding(view: ClusterView) -> Iterator[Finding]:
+    """Report the initial members that wait to be sent a log, while the others wait for them to found the cluster."""
+    reports = {each.id: each for each in (*view.reports, view.own)}
+    if not all(
+        (report := reports.get(each.id))
+        and report.is_recovering
+        and report.condition.repair.part != Part.LOG
+        for each in view.members
+    ):
+        return
+    for member in view.members:
+        if not reports[member.id].applied and member.id != view.own.id:
+            name = _name(member)
+            text = (
+                f'{name} waits to join a running cluster, because it started with initial-cluster-state = "existing", '
+                "with join, or after founding-until. The other members wait for it to start a new one."
+            )
+            steps = (
+                Step(
+                    f"If this cluster is new, stop {name}, {_ASIDE}, and start it without that setting."
+                ),
+                Step(
+                    "Otherwise, check that the disks are mounted, or restore the same backup on every member. See "
+                    "`zetcd manual backups`."
+                ),
+            )
+            yield Finding(
+                codes.MEMBER_NOT_FOUNDING, Severity.CRITICAL, text, steps, (f"{member.id:x}",)
+            )
