@@ -117,12 +117,15 @@ def test_a_member_that_starts_before_it_is_added_is_told_how_to_join(tmp_path, i
         assert not is_alone or keys(early) == {b"own"}
 
         set_aside(early)
-        commands = [shlex.split(each.command) for each in steps if each.command]
+        # zetcdctl would aim a step's command at the member that was asked, which is the wrong cluster.
+        assert not any(each.command for each in steps)
+        said = " ".join(each.text for each in steps)
+        commands = [shlex.split(each) for each in re.findall("`(.+?)`", said)]
         assert len(commands) == (0 if is_alone else 1)
         for _, *words in commands:
             done = Control([first.endpoint]).run(*words)
             assert done.returncode == 0, done.stderr
-        settings = dict(re.findall(r'([\w-]+) = "(.*?)"', " ".join(each.text for each in steps)))
+        settings = dict(re.findall(r'([\w-]+) = "(.*?)"', said))
         state = f'initial-cluster-state = "{settings["initial-cluster-state"]}"'
         early.write_config(settings["initial-cluster"], state)
         early.start()

@@ -26,5 +26,5 @@ class FirstStartLog:
         for each in first_start_findings(view):
             if each.text not in self._due:
                 self._due[each.text] = now + _INTERVAL_SECONDS
-                steps = (f"{e.text} `{e.command}`" if e.command else e.text for e in each.steps)
+                steps = (step.text for step in each.steps)
                 self._log.warning(each.text, finding=each.code, mend=" ".join(steps))

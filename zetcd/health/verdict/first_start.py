@@ -30,14 +30,14 @@ def first_start_findings(view: ClusterView) -> Iterator[Finding]:
     """Yield a finding for each mistake that keeps members from forming one cluster."""
     reports = (view.own, *view.reports)
     own = OtherCluster(view.cluster_id, view.own.id, view.members)
-    has_begun = _has_served(own) or any(each.term > BOOTSTRAP_TERM for each in reports)
+    has_begun = has_served(own) or any(each.term > BOOTSTRAP_TERM for each in reports)
     clusters: dict[int, dict[int, OtherCluster]] = {}
     for report in reports if view.members else ():
         for each in report.other_clusters:
             clusters.setdefault(each.cluster_id, {}).setdefault(each.sender, each)
     for _, answers in sorted(clusters.items()):
         others = sorted(answers.values(), key=lambda each: each.node().name)
-        running = next(filter(_has_served, others), None)
+        running = next(filter(has_served, others), None)
         if not has_begun and running is None:
             yield _settings_differ(own, others)
         elif running is not None and (not has_begun or _awaits(running, own.node())):
@@ -58,7 +58,8 @@ def entry_for(node: Member, members: Iterable[Member]) -> Member | None:
     return next((each for each in members if set(each.peer_urls) & set(node.peer_urls)), None)
 
 
-def _has_served(cluster: OtherCluster) -> bool:
+def has_served(cluster: OtherCluster) -> bool:
+    """Return whether a member has published its client URLs, which takes a leader."""
     return any(each.client_urls or each.native_urls for each in cluster.members)
 
 
@@ -118,7 +119,7 @@ def _not_joined(
         f"{name} has founded a separate cluster instead of joining that of {host}, because {cause}."
     )
     steps = []
-    if _has_served(stray):
+    if has_served(stray):
         steps.append(
             Step(f"Save any keys that clients wrote to {name}, because they will not be merged.")
         )
@@ -149,19 +150,18 @@ def _not_joined(
 
 
 def _add_step(node: Member, running: OtherCluster) -> Step:
+    """Put the command into the text. zetcdctl would aim a step's command at its endpoints, which may be the node's."""
     name, host = _name(node), _name(running.node())
     urls = shlex.quote(printable(f"--peer-urls={','.join(node.peer_urls)}"))
     namesake = next((each for each in running.members if each.name == node.name), None)
     if namesake is not None:
         return Step(
             f"The cluster has a member named {name} at another URL. Correct the name or the URL. Only if that "
-            f"member has moved here, run this against {host}:",
-            f"zetcdctl member update {namesake.id:x} {urls}",
+            f"member has moved here, run `zetcdctl member update {namesake.id:x} {urls}` against {host}."
         )
     typed = "-- " * name.startswith("-") + shlex.quote(name)
     return Step(
-        f"Add it, with the endpoint of {host}, and promote it once it has joined:",
-        f"zetcdctl member add --learner {urls} {typed}",
+        f"Run `zetcdctl member add --learner {urls} {typed}` against {host}. Promote the learner once it has joined."
     )
 
 

@@ -8,7 +8,7 @@ from typing import Final, NamedTuple
 from zetcd.common.version import LOG_VERSION, first_release_with
 from zetcd.health.serving import Obstacle, Requirement, ServingState
 from zetcd.health.verdict import Certificate, Finding, MemberHealth, MemberState, quorum_of
-from zetcd.health.verdict.first_start import entry_for, first_start_findings
+from zetcd.health.verdict.first_start import entry_for, first_start_findings, has_served
 from zetcd.health.words import timestamp
 from zetcd.messages.cluster import AlarmMember
 from zetcd.messages.health import ClusterView, Follower, MemberReport
@@ -109,7 +109,15 @@ def roster_of(view: ClusterView) -> Roster:
 
 def foreign_histories(reports: Iterable[MemberReport]) -> dict[int, str]:
     """Return the cluster history of each member that is reported to have a different one, keyed by member id."""
-    return {member: history for report in reports for member, history in report.foreign}
+    known = list(reports)
+    # Version 0.12.0 also reports the nodes that still wait to start another cluster, and so have no history.
+    waiting = {e.sender for each in known for e in each.other_clusters if not has_served(e)}
+    return {
+        member: history
+        for report in known
+        for member, history in report.foreign
+        if member not in waiting
+    }
 
 
 def obstacle_of(report: MemberReport | None, need: Requirement) -> Obstacle | None:
