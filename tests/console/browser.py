@@ -61,6 +61,23 @@ def edit(page, node, key):
     return page.get_by_role("textbox", name="Value")
 
 
+@contextlib.contextmanager
+def held(page, pattern):
+    """Delay the page's next request that matches the pattern until the block ends."""
+    routes = []
+
+    def hold(route):
+        routes.append(route)
+
+    # The request must not time out, however long the block takes.
+    page.evaluate("() => { AbortSignal.timeout = () => new AbortController().signal; }")
+    page.route(pattern, hold, times=1)
+    yield
+    while not routes:
+        page.evaluate("new Promise(requestAnimationFrame)")
+    routes[0].continue_()
+
+
 def expect_notice(page, text):
     expect(page.locator("main > [role=status]").first).to_contain_text(text)
 

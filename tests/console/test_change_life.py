@@ -5,29 +5,12 @@ from __future__ import annotations
 import pytest
 from playwright.sync_api import expect
 
-from tests.console.browser import edit, expect_notice, press, sign_in, url_of
+from tests.console.browser import edit, expect_notice, held, press, sign_in, url_of
 from tests.console.clients import value_of
 from zetcd.client import Client
 from zetcd.messages.auth import PermissionType
 
 pytestmark = pytest.mark.timeout(600)
-
-
-def hold_next_write(page):
-    """Delay the page's next write, and return a function that lets it go on."""
-    held = []
-
-    def hold(route):
-        held.append(route)
-
-    page.route("**/kv/txn", hold, times=1)
-
-    def release():
-        while not held:
-            page.evaluate("new Promise(requestAnimationFrame)")
-        held[0].continue_()
-
-    return release
 
 
 def lose_next_answer(page):
@@ -88,6 +71,8 @@ MERGES = [
     ("abcde", "ae", "abCdeF", "aeF", "abCdeF"),
     ("abcde", "aBcDe", "aXe", "aBcDe", "aXe"),
     ("abc", "bc", "abcd", "bcd", "bcd"),
+    ("ab", "aBc", "abc", "aBc", "abc"),
+    (f"a{'-' * 2100}b-c", f"A{'-' * 2100}b-C", f"a{'-' * 2100}B-c", *[f"A{'-' * 2100}B-C"] * 2),
 ]
 
 
@@ -108,17 +93,16 @@ def test_a_save_under_way_takes_no_input_and_its_refusal_follows_the_user(page, 
     client.put(b"life/slow", b"old")
     box = edit(page, node, "life/slow")
     box.fill("mine")
-    release = hold_next_write(page)
-    press(page, "Save")
-    expect_state(page, "under way")
-    expect(box).not_to_be_editable()
-    for name in ("Save", "Cancel"):
-        expect(page.get_by_role("button", name=name)).to_be_disabled()
-        page.get_by_role("button", name=name).click(force=True)
-    page.get_by_role("link", name="Sizes").click()
-    expect(box).to_have_count(0)
-    client.put(b"life/slow", b"theirs")
-    release()
+    with held(page, "**/kv/txn"):
+        press(page, "Save")
+        expect_state(page, "under way")
+        expect(box).not_to_be_editable()
+        for name in ("Save", "Cancel"):
+            expect(page.get_by_role("button", name=name)).to_be_disabled()
+            page.get_by_role("button", name=name).click(force=True)
+        page.get_by_role("link", name="Sizes").click()
+        expect(box).to_have_count(0)
+        client.put(b"life/slow", b"theirs")
     expect_state(page, "refused")
     page.get_by_role("link", name="Back to your edit").click()
     expect(box).to_have_value("mine")
@@ -130,26 +114,13 @@ def test_a_double_click_undoes_once(page, node, client):
     edit(page, node, "life/undo").fill("new")
     press(page, "Save")
     expect_state(page, "done")
-    release = hold_next_write(page)
-    page.get_by_role("button", name="Undo").dblclick()
-    expect_state(page, "under way")
-    expect(page.get_by_role("button", name="Delete")).to_be_disabled()
-    release()
+    with held(page, "**/kv/txn"):
+        page.get_by_role("button", name="Undo").dblclick()
+        expect_state(page, "under way")
+        expect(page.get_by_role("button", name="Delete")).to_be_disabled()
     expect_notice(page, "Undone as revision")
     (stored,) = client.get(b"life/undo").kvs
     assert (stored.value, stored.version) == (b"old", 3)
-
-
-def test_a_deletion_without_an_answer_is_unknown_until_it_is_tried_again(page, node, client):
-    client.put(b"life/delete", b"old")
-    page.goto(url_of(node, "keys?key=life/delete"))
-    lose_next_answer(page)
-    for name in ("Delete", "Allow changes", "Delete"):
-        press(page, name)
-    expect_state(page, "unknown")
-    press(page, "Try again")
-    expect_state(page, "done")
-    assert value_of(client, b"life/delete") is None
 
 
 def test_a_save_continues_the_users_own_unanswered_one(page, node, client):
@@ -163,6 +134,85 @@ def test_a_save_continues_the_users_own_unanswered_one(page, node, client):
     press(page, "Save")
     expect_state(page, "done")
     assert value_of(client, b"life/own") == b"old"
+
+
+@pytest.mark.parametrize("action", ["Edit", "Create", "Delete"])
+def test_a_retry_does_not_repeat_a_change_that_someone_has_reverted(page, node, client, action):
+    key, old = f"life/reverted/{action}", None if action == "Create" else b"old"
+    if old:
+        client.put(key.encode(), old)
+    client.compact(client.put(b"life/later").header.revision)
+    page.goto(url_of(node, f"keys?key={key}"))
+    for name in ("Asks before changes", action):
+        press(page, name)
+    lose_next_answer(page)
+    if action != "Delete":
+        page.get_by_role("textbox", name="Value").fill("mine")
+    press(page, "Delete" if action == "Delete" else "Save")
+    expect_state(page, "unknown")
+    revert = client.put(key.encode(), old) if old else client.delete(key.encode())
+    press(page, "Try again" if action == "Delete" else "Save")
+    expect_state(page, "done")
+    assert value_of(client, key.encode()) == old
+    expect_notice(page, f"as revision {revert.header.revision - 1:,}. The key has changed again")
+
+
+def test_an_edit_after_an_unanswered_save_is_merged_from_that_save(page, node, client):
+    client.put(b"life/further", b"a\nb\nc")
+    box = edit(page, node, "life/further")
+    box.fill("A\nb\nc")
+    lose_next_answer(page)
+    press(page, "Save")
+    expect_state(page, "unknown")
+    client.put(b"life/further", b"a\nB\nc")
+    box.fill("A\nb\nC")
+    press(page, "Save")
+    expect_state(page, "refused")
+    expect(box).to_have_value("a\nB\nC")
+    expect(page.get_by_role("alert")).to_contain_text("An earlier attempt was saved as revision")
+
+
+def test_a_retry_that_learns_nothing_does_not_deny_the_first_attempt(page, node, client):
+    client.put(b"life/doubt", b"old")
+    edit(page, node, "life/doubt").fill("mine")
+    lose_next_answer(page)
+    press(page, "Save")
+    expect_state(page, "unknown")
+    page.context.set_offline(True)
+    press(page, "Save")
+    expect(page.get_by_role("button", name="Save")).to_be_enabled()
+    assert page.locator(".banner[data-state]").get_attribute("data-state") == "unknown"
+    page.context.set_offline(False)
+    client.compact(client.put(b"life/doubt", b"old").header.revision)
+    press(page, "Save")
+    expect_state(page, "refused")
+    expect(page.get_by_role("alert")).to_contain_text("An earlier attempt may have been saved.")
+    assert value_of(client, b"life/doubt") == b"old"
+
+
+def test_a_key_that_is_created_again_gets_its_lease_back(page, node, client):
+    lease = client.lease_grant(600).id
+    client.put(b"life/leased", b"old", lease=lease)
+    edit(page, node, "life/leased").fill("mine")
+    client.delete(b"life/leased")
+    for name in ("Save", "Create it again"):
+        press(page, name)
+    expect_state(page, "done")
+    assert client.get(b"life/leased").kvs[0].lease == lease
+    client.lease_revoke(lease)
+
+
+def test_the_second_half_of_a_double_click_confirms_nothing(page, node, client):
+    client.put(b"life/double", b"old")
+    page.goto(url_of(node, "keys?key=life/double"))
+    for name in ("Delete", "Allow changes"):
+        press(page, name)
+    page.get_by_role("dialog").get_by_role("button", name="Delete").hover()
+    page.mouse.down(click_count=2)
+    page.mouse.up(click_count=2)
+    assert page.get_by_role("dialog").is_visible()
+    press(page, "Keep it")
+    assert value_of(client, b"life/double") == b"old"
 
 
 def test_a_refused_file_is_not_saved_as_an_empty_value(page, node, client, tmp_path):
@@ -245,6 +295,23 @@ def root(cluster, client):
     for user in ("root", "una"):
         client.user_delete(user)
     client.role_delete("only")
+
+
+def test_a_save_goes_on_after_its_token_has_expired(page, node, root):
+    root.put(b"only/token", b"old")
+    page.goto(url_of(node, "keys?key=only/token"))
+    sign_in(page, "una", "pw")
+    for name in ("Edit", "Allow changes"):
+        press(page, name)
+    page.get_by_role("textbox", name="Value").fill("mine")
+    with held(page, "**/kv/txn"):
+        press(page, "Save")
+        expect_state(page, "under way")
+        root.user_change_password("una", "new")
+    sign_in(page, "una", "new")
+    expect_state(page, "done")
+    (stored,) = root.get(b"only/token").kvs
+    assert (stored.value, stored.version) == (b"mine", 2)
 
 
 def test_a_user_with_one_prefix_is_refused_outside_it_and_keeps_the_text(page, node, root):

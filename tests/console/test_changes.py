@@ -97,9 +97,11 @@ def test_a_binary_value_is_replaced_by_a_file(page, node, client):
     [
         (b"a\nb\nC\nd", "is now merged into your text", "Save", b"A\nb\nC\nd"),
         (b"x\nb\nc", "You both changed line 1,", "Overwrite revision", b"A\nb\nc"),
+        (b"a\r\nb\r\nc\r\n", "is now merged into your text", "Save", b"A\r\nb\r\nc\r\n"),
+        (b"a\nb\nc\xff", "cannot be merged", "Overwrite revision", b"A\nb\nc"),
         (None, "the key has since been deleted", "Create it again", b"A\nb\nc"),
     ],
-    ids=["other lines", "same line", "deleted"],
+    ids=["other lines", "same line", "line endings", "binary", "deleted"],
 )
 def test_a_conflict_saves_nothing_until_the_user_has_seen_it(
     page, node, client, theirs, said, button, result

@@ -5,7 +5,7 @@ from __future__ import annotations
 import pytest
 from playwright.sync_api import expect
 
-from tests.console.browser import press, url_of
+from tests.console.browser import held, press, url_of
 from tests.console.clients import put_all
 
 pytestmark = pytest.mark.timeout(600)
@@ -32,6 +32,21 @@ def test_begins_with_keeps_what_is_typed_while_it_goes_down(page, node, client, 
     expect(box).to_have_value(before + meanwhile)
     expect(page.locator(".names a")).to_have_text(["ab"])
     expect(box).to_be_focused()
+
+
+@pytest.mark.parametrize(
+    ("link", "call", "shown"), [("leaf", "history", ".value"), ("below/", "children", "text=inner")]
+)
+def test_a_slow_answer_leaves_the_focus_in_begins_with(page, node, client, link, call, shown):
+    client.put(b"slow/leaf", b"1")
+    client.put(b"slow/below/inner", b"1")
+    page.goto(url_of(node, "keys?in=slow/"))
+    expect(page.locator(".names a")).to_have_count(2)
+    with held(page, f"**/zetcd/{call}"), page.expect_request(f"**/zetcd/{call}"):
+        page.get_by_role("link", name=link).click()
+        page.get_by_role("searchbox").click()
+    expect(page.locator(shown)).to_be_visible()
+    expect(page.get_by_role("searchbox")).to_be_focused()
 
 
 def test_a_search_finds_a_pasted_key_from_any_prefix(page, node, client):

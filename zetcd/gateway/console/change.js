@@ -10,6 +10,7 @@ import { changeView, downloadButton } from "./value.js";
 
 const COMMAND_BYTES_MAX = 2000;
 const NO_LEASE = "0";
+const CHANGES_SEARCHED = 100;
 
 /** Shows the result of the most recent change. The notice remains visible when the user switches pages. */
 export const notice = h("div", { role: "status", tabindex: -1 });
@@ -21,7 +22,7 @@ export function tell(key, { state, text, undo = null }, ...actions) {
   showState(notice, state, h("p", h("code", shortName(key)), " ", text), buttons);
 }
 
-export const conflictWith = (found) => ({
+const conflictWith = (found) => ({
   ...refused(`the key has since been ${found ? `modified at revision ${number(found.revision)}` : "deleted"}`),
   found,
 });
@@ -45,48 +46,84 @@ function transaction(key, seen, value, lease) {
   return call("kv/txn", body, { needsLeader: true });
 }
 
-/**
- * Returns the key's current entry if it has the same revision as `seen` but a different value. This can happen after a
- * restore.
- */
-async function lookalike(key, seen) {
-  const found = await call("kv/range", { key: btoa(key), serializable: true }).then(entryOf, (error) => {
-    if (error.needsUser || error.isAmbiguous) throw error;
-    return null;
-  });
-  return found?.revision === seen.revision && found.value !== seen.value ? found : null;
-}
-
 /** Returns the outcome of a write. Throws only if nothing was written. */
-async function write(key, seen, value, { lease = undefined, remark = "", isUndo = false }) {
-  const other = seen && (await lookalike(key, seen));
-  if (other) return conflictWith(other);
+async function write(key, seen, value, options) {
+  const { lease, isUndo, unanswered, remark = "" } = options;
+  const before = await call("kv/range", { key: btoa(key), serializable: true }).catch((error) => {
+    if (error.needsUser || error.isAmbiguous) throw error;
+    return {};
+  });
+  // After a restore, the same revision can have a different value.
+  const other = entryOf(before);
+  if (seen && other?.revision === seen.revision && other.value !== seen.value) return conflictWith(other);
+  const wanted = value === null ? null : { value, lease: lease === NO_LEASE ? undefined : (lease ?? seen?.lease) };
+  function doneAt(revision) {
+    const written = wanted && { ...wanted, revision };
+    const undo = () => apply(key, written, seen?.value ?? null, { lease: leaseChange(written, seen), isUndo: true });
+    const verb = isUndo ? "Undone" : written ? "Saved" : "Deleted";
+    return { state: "done", text: `${verb} as revision ${number(revision)}.${remark}`, undo: !isUndo && undo };
+  }
   let response;
   try {
     response = await transaction(key, seen, value, lease);
   } catch (error) {
-    if (error.isAmbiguous) return unknown(error);
+    if (error.isAmbiguous) {
+      const since = Math.max(seen?.revision ?? 0, before.header?.revision ?? Infinity);
+      unanswered.unshift({ key, value, doneAt, since });
+      return unknown(error);
+    }
     if (!lease || !error.message.includes("lease not found")) throw error;
     const now = seen?.lease ? "the key keeps its current lease" : "the key now has no lease";
-    return write(key, seen, value, { isUndo, remark: ` Its lease no longer exists, so ${now}.` });
+    return write(key, seen, value, { isUndo, unanswered, remark: ` Its lease no longer exists, so ${now}.` });
   }
-  const wanted = value === null ? null : { value, lease: lease === NO_LEASE ? undefined : (lease ?? seen?.lease) };
-  if (!response.succeeded) {
-    const found = entryOf(response.responses[0].response_range);
-    const matches = (entry) => found?.value === entry?.value && found?.lease === entry?.lease;
-    if (matches(wanted)) {
-      const text = found
-        ? `It already has this value, since revision ${number(found.revision)}.`
-        : "It is already deleted.";
-      return { state: "done", text };
-    }
-    return found && matches(seen) ? write(key, found, value, { lease, remark, isUndo }) : conflictWith(found);
+  if (response.succeeded) return doneAt(Number(response.header.revision));
+  const found = entryOf(response.responses[0].response_range);
+  const matches = (entry) => found?.value === entry?.value && found?.lease === entry?.lease;
+  if (matches(wanted)) {
+    const text = found
+      ? `It already has this value, since revision ${number(found.revision)}.`
+      : "It is already deleted.";
+    return { state: "done", text };
   }
-  const revision = Number(response.header.revision);
-  const written = wanted && { ...wanted, revision };
-  const undo = () => apply(key, written, seen?.value ?? null, { lease: leaseChange(written, seen), isUndo: true });
-  const verb = isUndo ? "Undone" : written ? "Saved" : "Deleted";
-  return { state: "done", text: `${verb} as revision ${number(revision)}.${remark}`, undo: !isUndo && undo };
+  // A write of the same value is no conflict, unless it may be someone's revert of an unanswered write.
+  return found && matches(seen) && !unanswered.length ? write(key, found, value, options) : conflictWith(found);
+}
+
+/**
+ * Looks in the key's history for the latest of the `unanswered` writes that was applied. Returns it as `applied`, with
+ * its revision, if it is there. `isCut` says that the history does not reach back far enough to tell.
+ */
+async function findApplied(key, unanswered) {
+  const ask = (path, body) => call(path, { key: btoa(key), ...body }, { needsLeader: true });
+  const {
+    changes = [],
+    more,
+    compact_revision: compacted = 0,
+  } = await ask("zetcd/history", { limit: CHANGES_SEARCHED });
+  const knownAfter = Number(more ? changes.at(-1)?.revision : compacted);
+  const own = unanswered.filter((each) => each.key === key);
+  for (const each of own) {
+    // A write is conditional on the key's revision, so it can only be the next change.
+    const next = changes.findLast(({ revision }) => Number(revision) > each.since);
+    if (!next || each.since < knownAfter) continue;
+    const entry = entryOf(await ask("kv/range", { revision: next.revision }));
+    if ((entry?.value ?? null) !== each.value) continue;
+    return { applied: { ...each, entry, revision: Number(next.revision), isLatest: next === changes[0] } };
+  }
+  return { isCut: own.some(({ since }) => since < knownAfter) };
+}
+
+/** Like `write`, but never repeats an unanswered write that was applied. A further edit continues from that write. */
+async function writeAgain(key, seen, value, options) {
+  const { applied, isCut } = await findApplied(key, options.unanswered);
+  if (applied?.value === value) {
+    const done = applied.doneAt(applied.revision);
+    return applied.isLatest ? done : { state: "done", text: `${done.text} The key has changed again since.` };
+  }
+  const outcome = await write(key, applied?.entry ?? seen, value, options).catch(failed);
+  if (outcome.state !== "refused" || !(applied || isCut)) return outcome;
+  const earlier = applied ? `was saved as revision ${number(applied.revision)}` : "may have been saved";
+  return { ...outcome, text: `${outcome.text} An earlier attempt ${earlier}.`, own: applied?.entry };
 }
 
 let isUnderWay = false;
@@ -94,24 +131,29 @@ addEventListener("beforeunload", (event) => isUnderWay && event.preventDefault()
 
 /**
  * Writes a value, or deletes the key if the value is null, provided that the key still matches `seen` (null if the
- * key did not exist). The key keeps its lease unless `lease` is the id of an existing lease or NO_LEASE. Passes the
- * first state to `show`, and returns the last as { state, text }. After a conflict, `found` is the key's entry or null.
+ * key did not exist). The key keeps its lease unless `lease` is the id of an existing lease or NO_LEASE. All attempts
+ * at one change share the list `unanswered`, which collects the writes whose outcome is unknown.
+ *
+ * Passes the first state to `show`, and returns the last as { state, text }. After a conflict, `found` is the key's
+ * entry or null, and `own` is the entry that an earlier attempt wrote, if any.
  */
-export async function change(key, seen, value, show, { lease = undefined, isUndo = false } = {}) {
-  show({ state: "under way", text: isUndo ? "Undoing…" : value === null ? "Deleting…" : "Saving…" });
+export async function change(key, seen, value, show, options) {
+  show({ state: "under way", text: options.isUndo ? "Undoing…" : value === null ? "Deleting…" : "Saving…" });
   isUnderWay = true;
-  const outcome = await write(key, seen, value, { lease, isUndo }).catch(failed);
+  const outcome = await (options.unanswered.some((each) => each.key === key)
+    ? writeAgain(key, seen, value, options).catch(unknown)
+    : write(key, seen, value, options).catch(failed));
   isUnderWay = false;
   if (outcome.state !== "refused" || "found" in outcome) announce("changed");
   return outcome;
 }
 
 /** Makes a change outside the editor, and shows its life in the notice. */
-async function apply(key, seen, value, options) {
+async function apply(key, seen, value, options, unanswered = []) {
   if (!(await allowChanges())) return;
-  const outcome = await change(key, seen, value, (state) => tell(key, state), options);
+  const outcome = await change(key, seen, value, (state) => tell(key, state), { ...options, unanswered });
   const mayRepeat = outcome.state !== "done" && !("found" in outcome);
-  tell(key, outcome, mayRepeat && changeButton("Try again", () => apply(key, seen, value, options)));
+  tell(key, outcome, mayRepeat && changeButton("Try again", () => apply(key, seen, value, options, unanswered)));
 }
 
 export async function deleteKey(key, seen) {

@@ -46,20 +46,25 @@ export function hunks(before, after) {
   return found;
 }
 
+const isSame = (one, other) => one.length === other.length && one.every((line, at) => line === other[at]);
+const grows = ({ from, to, lines }) => lines.length > to - from;
+
 /** Returns one side's hunks. A hunk that keeps the number of lines is split, so that each line merges on its own. */
 function editsOf(base, side, isMine) {
   const split = ({ from, lines }) => lines.map((line, at) => ({ from: from + at, to: from + at + 1, lines: [line] }));
   return hunks(base, side)
     .flatMap((hunk) => (hunk.lines.length === hunk.to - hunk.from ? split(hunk) : hunk))
+    .filter(({ from, to, lines }) => !isSame(lines, base.slice(from, to)))
     .map((hunk) => ({ ...hunk, isMine }));
 }
 
-/** Groups the edits that touch the same lines. */
+/** Groups the edits that touch the same lines, or that may add lines at the same place. */
 function overlapping(edits) {
   const groups = [];
   for (const edit of edits.sort((a, b) => a.from - b.from)) {
     const last = groups.at(-1);
-    if (last && (edit.from < last.to || edit.from === last.from)) {
+    const addsBeside = last?.to === edit.from && grows(edit) && last.edits.some(grows);
+    if (last && (edit.from < last.to || edit.from === last.from || addsBeside)) {
       last.to = Math.max(last.to, edit.to);
       last.edits.push(edit);
     } else groups.push({ from: edit.from, to: edit.to, edits: [edit] });
@@ -84,7 +89,6 @@ export function merge(base, mine, theirs) {
   const add = (parts) =>
     Object.entries(parts).forEach(([name, lines]) => lines.forEach((line) => merged[name].push(line)));
   const addToAll = (lines) => add({ base: lines, mine: lines, theirs: lines });
-  const isSame = (one, other) => one.length === other.length && one.every((line, at) => line === other[at]);
   let at = 0;
   for (const group of overlapping([...editsOf(base, mine, true), ...editsOf(base, theirs, false)])) {
     addToAll(base.slice(at, group.from));

@@ -62,6 +62,14 @@ export function reveal(...elements) {
   for (const element of elements.reverse()) element?.scrollIntoView({ block: "nearest" });
 }
 
+/** Moves the focus to an element without scrolling, unless the user is typing elsewhere. */
+export function offerFocus(element) {
+  if (!document.activeElement.matches(":read-write:not([type=file])")) element?.focus({ preventScroll: true });
+}
+
+/** Returns whether a click is the second half of a double click, which may hit a button that the first put there. */
+export const isRepeated = (click) => click.detail > 1;
+
 export const button = (label, onclick, kind = "plain") => h(`button.${kind}`, { type: "button", onclick }, label);
 
 export const field = (label, input) => h("label.field", h("span", label), input);
@@ -133,7 +141,7 @@ export const confirmed = (title, content, yes, no = "Cancel", kind = "primary") 
     h(
       "div.row.end",
       h("button.plain", { type: "button", autofocus: true, onclick: () => close(false) }, no),
-      button(yes, () => close(true), kind),
+      button(yes, (click) => isRepeated(click) || close(true), kind),
     ),
   ]);
 

@@ -2,7 +2,7 @@
 
 import { announce } from "./api.js";
 import { address, fromArray, fromText, nameOf, parseName } from "./bytes.js";
-import { change, conflictWith, notice, tell } from "./change.js";
+import { change, notice, tell } from "./change.js";
 import { merge } from "./diff.js";
 import { field, fill, h, input, reveal } from "./dom.js";
 import { listed, number, size } from "./format.js";
@@ -79,8 +79,12 @@ export class Editor {
   #base;
   /** The last entry that was merged, or that the user chose to overwrite. Save refuses while `seen` is a later one. */
   #included;
-  /** The last save whose outcome is unknown, as { key, value }. */
-  #unanswered = null;
+  /** The outcome of the last save that met another client's change. */
+  #conflict;
+  /** The lease that the key last had. The key gets it back if it is created again. */
+  #lease;
+  /** The saves whose outcome is unknown. */
+  #unanswered = [];
 
   /**
    * Creates an editor for `key`, whose last known entry is `seen`. If `key` is empty, the editor prompts for a name,
@@ -191,23 +195,23 @@ export class Editor {
     await this.#reading;
     if (this.#file?.problem) return this.#show(refused(this.#file.problem));
     if (overwrites) this.#included = this.seen;
-    if (this.seen !== this.#included) return this.#resolve(this.seen);
-    if (this.seen && !this.isChanged && !this.#unanswered) return this.#close(this.key);
+    if (this.seen !== this.#included) return this.#resolve(this.#conflict);
+    if (this.seen && !this.isChanged && !this.#unanswered.length) return this.#close(this.key);
     const [key, value] = [this.#target, this.value];
     if (isKubernetes(key)) return this.#show(refused("only the Kubernetes API server may write this key"));
-    const save = (seen) => change(key, seen, value, (state) => this.#show(state));
-    let outcome = await save(this.seen);
-    // The change that is in the way is the user's own earlier save, which this one continues.
-    if (this.#unanswered?.key === key && this.#unanswered.value === outcome.found?.value)
-      outcome = await save(outcome.found);
+    if (this.seen) this.#lease = this.seen.lease;
+    const options = { lease: this.seen ? undefined : this.#lease, unanswered: this.#unanswered };
+    const outcome = await change(key, this.seen, value, (state) => this.#show(state), options);
     if (outcome.state === "done") {
       tell(key, outcome);
       return this.#close(key);
     }
-    if (outcome.state === "unknown") this.#unanswered = { key, value };
-    if (!("found" in outcome)) this.#show(outcome);
-    else if (this.key) await this.#resolve(outcome.found);
-    else this.#show(refused("this key already exists"));
+    if (!("found" in outcome) || (!this.key && outcome.own)) return this.#show(outcome);
+    if (!this.key) return this.#show(refused("this key already exists"));
+    if (outcome.own) [this.#included, this.#base] = [outcome.own, editable(outcome.own.value)?.lines ?? this.#base];
+    // The key has changed, so no earlier save can still be applied.
+    this.#unanswered = [];
+    await this.#resolve(outcome);
   }
 
   /** Merges the entry into the box, keeping the `winner`'s lines at each clash. Returns the clashes, or null. */
@@ -224,7 +228,8 @@ export class Editor {
   }
 
   /** Merges another client's write into the edit. What cannot be merged is overwritten only by a button of its own. */
-  async #resolve(found, winner = "mine") {
+  async #resolve(conflict, winner = "mine") {
+    const { state, text, found } = (this.#conflict = conflict);
     const before = this.#included?.value ?? null;
     this.seen = found;
     const clashes = this.#merge(found, winner);
@@ -233,7 +238,6 @@ export class Editor {
       found && [h("h3", "What changed meanwhile"), await changeView(this.key, before, found.value)],
     );
     await this.#showPreview();
-    const { state, text } = conflictWith(found);
     const say = (next, ...actions) => this.#show({ state, text: `${text} ${next}` }, ...actions);
     const overwrite = (label) => changeButton(label, () => this.#submit(true));
     if (!found) return say("Your edit is kept.", overwrite("Create it again"));
@@ -242,7 +246,7 @@ export class Editor {
     if (!clashes.length) return say("That change is now merged into your text. Check it, and save again.");
     say(
       clashText(clashes),
-      changeButton("Use their lines", () => this.#resolve(found, "theirs")),
+      changeButton("Use their lines", () => this.#resolve(conflict, "theirs")),
       over,
     );
   }

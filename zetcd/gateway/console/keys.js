@@ -3,7 +3,7 @@
 import { listen, read } from "./api.js";
 import { askPast, pastBanner } from "./asof.js";
 import { address, fromBase64, nameOf, parseName, shortName } from "./bytes.js";
-import { Region, button, command, fill, form, h, input, reveal } from "./dom.js";
+import { Region, button, command, fill, form, h, input, offerFocus, reveal } from "./dom.js";
 import { editors } from "./editor.js";
 import { counted } from "./format.js";
 import { editorView, keyView, openEditor } from "./key.js";
@@ -96,7 +96,7 @@ async function listView(place, beginning, wanted, signal) {
     const items = children.map((child) => childItem(child, place));
     const isFurther = list.children.length > 0;
     list.append(...items);
-    if (isFurther) items[0]?.firstChild.focus();
+    if (isFurther) offerFocus(items[0]?.firstChild);
     if (!next) return !list.children.length && h("p.empty", emptyText(place, beginning));
     if (list.children.length >= NAMES_MAX) return h("p.soft", "To see more keys, type the beginning of a name.");
     const more = () => end.load(async () => add(await readChildren(place, beginning, next, signal)));
@@ -199,7 +199,7 @@ class KeysPage {
     // can move to the next key.
     const isListed = this.list.element.offsetParent && this.list.element.contains(document.activeElement);
     if (document.activeElement.closest("[role=status], .editor")) return;
-    if (!isListed) this.columns.querySelector("h2")?.focus();
+    if (!isListed) offerFocus(this.columns.querySelector("h2"));
     this.#revealKey();
   }
 
@@ -222,7 +222,10 @@ class KeysPage {
     if (!wanted) this.list.element.scrollTop = 0;
     this.#markChosen();
     // The focused link was removed, so move the focus.
-    if (focused && !focused.isConnected) this.crumbs.lastChild.focus();
+    if (focused && !focused.isConnected) {
+      offerFocus(this.crumbs.lastChild);
+      reveal(this.crumbs);
+    }
   }
 
   #markChosen() {

@@ -1,6 +1,6 @@
 // The life of every change: it is under way, and then done, refused or unknown. A tab makes one change at a time.
 
-import { button, fill, h, reveal } from "./dom.js";
+import { button, fill, h, isRepeated, offerFocus, reveal } from "./dom.js";
 
 const TONES = { "under way": "pending", done: "good", refused: "warn", unknown: "bad" };
 
@@ -16,8 +16,7 @@ function lock(element) {
 export function changeButton(label, action, kind = "plain") {
   async function press(event) {
     event.preventDefault();
-    // The second half of a double click may hit a button that the first half has put there.
-    if (locked || event.detail > 1) return;
+    if (locked || isRepeated(event)) return;
     locked = [];
     document.querySelectorAll(".changing").forEach(lock);
     try {
@@ -47,7 +46,6 @@ export const unknown = ({ message }) => ({
  */
 export function showState(place, state, ...content) {
   fill(place, h(`div.banner.${TONES[state]}`, { "data-state": state }, content));
-  const isTyping = document.activeElement.matches(":read-write:not([type=file])");
-  if (!isTyping) place.focus({ preventScroll: true });
+  offerFocus(place);
   reveal(place);
 }
