@@ -91,3 +91,10 @@ def test_a_draft_hides_no_key_and_is_kept(page, node, client, screen):
             page.get_by_role("link", name="Back to the list").click()
         press(page, "Back to new key")
         expect(box).to_have_value("typed")
+
+
+def test_a_members_processes(page, node):
+    page.set_viewport_size(page.viewport_size | {"height": 400})
+    page.goto(url_of(node))
+    press(page, "node0")
+    expect_on_screen(page.get_by_text("Processes of node0"))

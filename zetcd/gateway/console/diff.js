@@ -23,7 +23,7 @@ function commonLengths(old, fresh) {
 /**
  * Returns the hunks that transform `before` into `after`. Each hunk replaces the line range [from, to) with `lines`.
  */
-export function hunks(before, after) {
+function hunks(before, after) {
   const shorter = Math.min(before.length, after.length);
   let head = 0;
   let tail = 0;

@@ -2,7 +2,7 @@
 
 import { listen } from "./api.js";
 import { chart } from "./charts.js";
-import { button, command, h, patch, table } from "./dom.js";
+import { button, command, h, patch, reveal, table } from "./dom.js";
 import { UNKNOWN, clock, duration, known, listed, milliseconds, number, rate, size, time } from "./format.js";
 import { Freshness, repeat } from "./live.js";
 import { isLocked, session, signIn } from "./session.js";
@@ -43,7 +43,10 @@ function findingView({ severity, text, steps }) {
 function memberRow(overview, member, view) {
   const details = detailsOf(overview, member);
   const isOpen = view.open === member.id;
-  const onclick = () => view.set({ open: isOpen ? null : member.id });
+  function onclick() {
+    view.set({ open: isOpen ? null : member.id });
+    reveal(document.querySelector(".panel > *"), document.querySelector(".panel"));
+  }
   const name = details
     ? h("button.link", { "aria-expanded": String(isOpen), onclick }, label(member))
     : h("strong", label(member));

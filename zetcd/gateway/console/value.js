@@ -38,8 +38,8 @@ function indented(text) {
   });
 }
 
-function hexDump(bytes) {
-  const width = matchMedia("(max-width: 800px)").matches ? 8 : 16;
+function hexDump(bytes, isNarrow = matchMedia("(max-width: 800px)").matches) {
+  const width = isNarrow ? 8 : 16;
   const lines = [];
   for (let at = 0; at < bytes.length; at += width) {
     const part = bytes.slice(at, at + width);
@@ -70,7 +70,7 @@ async function formsOf(key, value) {
   if (value.length <= SHOWN_BYTES_MAX && isJson(text)) forms.set("JSON", () => indented(text));
   if (text === null) forms.set("Hex", null);
   forms.set("Text", (bytesMax) => lenient(value.slice(0, bytesMax)));
-  forms.set("Hex", (bytesMax) => hexDump(value.slice(0, bytesMax)));
+  forms.set("Hex", (bytesMax, isNarrow) => hexDump(value.slice(0, bytesMax), isNarrow));
   const isSecret = object?.kind === "Secret" || key.startsWith("/registry/secrets/");
   return { forms, isSecret: isSecret && !value.startsWith(ENCRYPTED) };
 }
@@ -126,7 +126,7 @@ export async function changeView(key, before, after) {
   const isBinary = values.some((each) => each && textOf(each) === null);
   const pairs = ["Kubernetes", "JSON", isBinary ? "Hex" : "Text"]
     .filter((name) => present.every(({ forms }) => forms.has(name)))
-    .map((name) => sides.map((side) => side?.forms.get(name)(Infinity)));
+    .map((name) => sides.map((side) => side?.forms.get(name)(Infinity, true)));
   const texts = pairs.find(([one, other]) => one !== other) ?? pairs[0];
   const view = () => diffView(...texts.map((text) => text?.split("\n") ?? []));
   return covered(
