@@ -5,7 +5,7 @@ from __future__ import annotations
 import pytest
 from playwright.sync_api import expect
 
-from tests.console.browser import edit, expect_notice, held, press, sign_in, url_of
+from tests.console.browser import PHONE, edit, expect_notice, held, press, sign_in, url_of
 from tests.console.clients import value_of
 from zetcd.client import Client
 from zetcd.messages.auth import PermissionType
@@ -15,6 +15,13 @@ pytestmark = pytest.mark.timeout(600)
 
 def lose_next_answer(page):
     page.route("**/kv/txn", lambda route: (route.fetch(), route.abort()), times=1)
+
+
+def finish_double_click(page, moved):
+    """Send the second half of a double click to an element that the first half has moved there."""
+    moved.hover()
+    page.mouse.down(click_count=2)
+    page.mouse.up(click_count=2)
 
 
 def expect_state(page, state):
@@ -110,15 +117,18 @@ def test_a_save_under_way_takes_no_input_and_its_refusal_follows_the_user(page, 
 
 
 def test_a_double_click_undoes_once(page, node, client):
+    page.set_viewport_size(PHONE)
     client.put(b"life/undo", b"old")
     edit(page, node, "life/undo").fill("new")
     press(page, "Save")
     expect_state(page, "done")
     with held(page, "**/kv/txn"):
-        page.get_by_role("button", name="Undo").dblclick()
+        press(page, "Undo")
         expect_state(page, "under way")
+        finish_double_click(page, page.get_by_role("link", name="Back to the list"))
         expect(page.get_by_role("button", name="Delete")).to_be_disabled()
     expect_notice(page, "Undone as revision")
+    expect(page.locator(".value")).to_have_text("old")
     (stored,) = client.get(b"life/undo").kvs
     assert (stored.value, stored.version) == (b"old", 3)
 
@@ -207,9 +217,7 @@ def test_the_second_half_of_a_double_click_confirms_nothing(page, node, client):
     page.goto(url_of(node, "keys?key=life/double"))
     for name in ("Delete", "Allow changes"):
         press(page, name)
-    page.get_by_role("dialog").get_by_role("button", name="Delete").hover()
-    page.mouse.down(click_count=2)
-    page.mouse.up(click_count=2)
+    finish_double_click(page, page.get_by_role("dialog").get_by_role("button", name="Delete"))
     assert page.get_by_role("dialog").is_visible()
     press(page, "Keep it")
     assert value_of(client, b"life/double") == b"old"

@@ -67,9 +67,6 @@ export function offerFocus(element) {
   if (!document.activeElement.matches(":read-write:not([type=file])")) element?.focus({ preventScroll: true });
 }
 
-/** Returns whether a click is the second half of a double click, which may hit a button that the first put there. */
-export const isRepeated = (click) => click.detail > 1;
-
 export const button = (label, onclick, kind = "plain") => h(`button.${kind}`, { type: "button", onclick }, label);
 
 export const field = (label, input) => h("label.field", h("span", label), input);
@@ -141,7 +138,7 @@ export const confirmed = (title, content, yes, no = "Cancel", kind = "primary") 
     h(
       "div.row.end",
       h("button.plain", { type: "button", autofocus: true, onclick: () => close(false) }, no),
-      button(yes, (click) => isRepeated(click) || close(true), kind),
+      button(yes, () => close(true), kind),
     ),
   ]);
 

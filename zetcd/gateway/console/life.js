@@ -1,11 +1,22 @@
 // The life of every change: it is under way, and then done, refused or unknown. A tab makes one change at a time.
 
-import { button, fill, h, isRepeated, offerFocus, reveal } from "./dom.js";
+import { button, fill, h, offerFocus, reveal } from "./dom.js";
 
 const TONES = { "under way": "pending", done: "good", refused: "warn", unknown: "bad" };
 
 /** The buttons that wait for the current change to end, or null if there is no such change. */
 let locked = null;
+
+// A double click on a change's button counts as one click, because its second half may hit whatever has moved there.
+let wasButton = false;
+function dropRepeat(event) {
+  if (event.detail <= 1) wasButton = Boolean(event.target.closest(".changing, dialog button"));
+  else if (wasButton) {
+    event.preventDefault();
+    event.stopPropagation();
+  }
+}
+for (const type of ["mousedown", "click"]) addEventListener(type, dropRepeat, true);
 
 function lock(element) {
   element.setAttribute("aria-disabled", "true");
@@ -16,7 +27,7 @@ function lock(element) {
 export function changeButton(label, action, kind = "plain") {
   async function press(event) {
     event.preventDefault();
-    if (locked || isRepeated(event)) return;
+    if (locked) return;
     locked = [];
     document.querySelectorAll(".changing").forEach(lock);
     try {
