@@ -19,6 +19,8 @@ VALUE_BYTES: Final = 256
 _CLEAR_FACTOR: Final = 1.25
 #: The load generator has one thread. If it is busy for more than this share of the time, puts mostly wait for it.
 _GENERATOR_SHARE_MAX: Final = 0.6
+#: With fewer puts per client, the start and the end of a load weigh too much.
+_PUTS_MIN: Final = 4
 _COLUMNS: Final = ("system", "added ms", "clients", "puts/s", "median ms", "p99 ms", "failed")
 
 
@@ -46,6 +48,8 @@ class Report(msgspec.Struct):
     fsync_ms: float
     #: The machine's load average before the run, divided by its cores.
     load_per_core: float
+    #: The duration of each load.
+    seconds: float
     #: The version of each system that was measured.
     versions: dict[str, str]
     rows: list[Row] = []
@@ -132,6 +136,8 @@ def _failed(rows: Sequence[Row]) -> int:
 def _notes(report: Report) -> Iterator[str]:
     if report.load_per_core > 1:
         yield f"The machine was busy (load average {report.load_per_core:g} per core), which distorts the results."
+    if any(_PUTS_MIN * (each.median_ms or 0) > 1000 * report.seconds for each in report.rows):
+        yield "Some loads were too short for such slow puts, which understates their rate. Raise --seconds."
     if any(each.limited_by_generator for each in report.rows):
         yield "The load generator was the limit in the rows marked with *, so the member may be able to do more."
 

@@ -101,6 +101,7 @@ def _measure(plan: Plan, etcd: Etcd | None, meter: Meter, notes: list[str]) -> R
         tmpfs=is_tmpfs(plan.directory),
         fsync_ms=round(1000 * median_sync_seconds(plan.directory), 3),
         load_per_core=round(os.getloadavg()[0] / (os.cpu_count() or 1), 2),
+        seconds=plan.seconds,
         versions={"zetcd": f"{__version__} ({kind_of_modules()})"},
         notes=notes,
     )

@@ -15,9 +15,15 @@ def rows(system, rate, *, failed=0, limited=False, delay_ms=0):
     ]
 
 
-def concluded(*groups, tmpfs=False, load=0.1):
+def concluded(*groups, tmpfs=False, load=0.1, seconds=8.0):
     report = Report(
-        "/disk", tmpfs, 10.0, load, {"zetcd": "1"}, [row for each in groups for row in each]
+        "/disk",
+        tmpfs,
+        10.0,
+        load,
+        seconds,
+        {"zetcd": "1"},
+        [row for each in groups for row in each],
     )
     conclude(report)
     return report
@@ -58,6 +64,11 @@ def test_a_busy_machine_is_noted():
     assert concluded(rows("zetcd", 3000)).notes == []
     (note,) = concluded(rows("zetcd", 3000), load=2.5).notes
     assert mentions(note, "2.5")
+
+
+def test_a_load_of_only_a_few_puts_is_noted():
+    (note,) = concluded(rows("zetcd", 3000), seconds=0.04).notes
+    assert "--seconds" in note
 
 
 def test_a_tmpfs_gets_no_verdict_on_a_disk():
