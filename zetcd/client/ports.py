@@ -139,7 +139,7 @@ def is_encrypted(host: str, port: int) -> bool | None:
 
 
 def diagnose_endpoints(endpoints: Sequence[str], *, has_keys: bool = False) -> str:
-    """Describe the problem if none of the endpoints speaks the native protocol. Return "" if no problem is detected.
+    """Describe the problem if no endpoint that can be reached speaks the native protocol. Otherwise, return "".
 
     Without this check, ZeroMQ would wait indefinitely for a response and the call would time out.
 
@@ -147,25 +147,26 @@ def diagnose_endpoints(endpoints: Sequence[str], *, has_keys: bool = False) -> s
         endpoints: the endpoints to check, in the form ``tcp://host:port``.
         has_keys: whether the client is configured to use encryption.
     """
-    found: list[str] = []
+    # The problem with each endpoint, "" if none is known, or None if the endpoint cannot be reached.
+    found: dict[str, str | None] = dict.fromkeys(endpoints, "")
     is_reached = threading.Event()
 
-    def probe() -> None:
-        for each in endpoints:
-            told = ""
-            with contextlib.suppress(OSError):
-                told = _diagnosis(*address_of(each), has_keys, is_reached.set)
-            if not told:
-                return
-            found.append(f"{each}: {told}")
+    def probe(endpoint: str) -> None:
+        try:
+            found[endpoint] = _diagnosis(*address_of(endpoint), has_keys, is_reached.set)
+        except OSError:
+            found[endpoint] = None
 
-    prober = threading.Thread(target=probe, daemon=True)
-    prober.start()
+    probers = [threading.Thread(target=probe, args=(each,), daemon=True) for each in found]
+    for prober in probers:
+        prober.start()
     # Wait only briefly, because the client detects an unresponsive DNS server or host on its own.
-    prober.join(_TIMEOUT_SECONDS / 2)
-    if is_reached.is_set():
-        prober.join(_PROBE_SECONDS * len(endpoints))
-    return "; ".join(found) if len(found) == len(endpoints) else ""
+    if is_reached.wait(_TIMEOUT_SECONDS / 2):
+        for prober in probers:
+            prober.join(_PROBE_SECONDS)
+    if "" in found.values() or not any(found.values()):
+        return ""
+    return "; ".join(f"{each}: {told or 'cannot connect'}" for each, told in found.items())
 
 
 def _diagnosis(host: str, port: int, has_keys: bool, on_reached: Callable[[], object]) -> str:

@@ -30,6 +30,15 @@ def test_ports_of_a_member() -> None:
         assert diagnose_endpoints([*urls, f"tcp://{HOST}:{native}"]) == ""
 
 
+def test_a_member_that_is_down_does_not_hide_the_wrong_port_of_another():
+    with zeromq(zmq.ROUTER) as native, stream(web) as etcd:
+        down, wrong, right = (f"tcp://{HOST}:{port}" for port in (free_port(), etcd, native))
+        told = diagnose_endpoints([down, wrong])
+        assert told.startswith(f"{down}: cannot connect; {wrong}: ")
+        assert told.endswith(f"use http://{HOST}:{etcd} (unencrypted)")
+        assert diagnose_endpoints([down, wrong, right]) == ""
+
+
 def test_a_port_that_serves_grpc_again_is_not_called_a_wrong_port():
     def both(connection):
         is_http2 = connection.recv(1000).startswith(b"PRI ")
