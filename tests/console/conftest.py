@@ -8,6 +8,7 @@ from __future__ import annotations
 import pytest
 
 from tests.console.browser import CHROMIUM, PATIENCE_MS, WIDE, chromium, console_cluster
+from tests.console.timing import QUICK_POLLS
 from zetcd.client import Client
 
 
@@ -53,3 +54,8 @@ def page(browser):
         tab.on("console", lambda line: "Policy" in line.text and complaints.append(line.text))
         yield tab
     assert complaints == []
+
+
+@pytest.fixture
+def quick_polls(page):
+    page.context.add_init_script(QUICK_POLLS)

@@ -34,7 +34,7 @@ def test_every_page_fits_and_axe_finds_nothing(browser, node, client, viewport, 
         ),
         (f"keys?key={LONG}", ["Cancel", "Edit"], "Or from a file"),
         (f"watch?prefix=look/&from={start}", [], "longlong"),
-        (f"leases?start={lease}", [], "longlong"),
+        (f"leases?start={lease:x}", [], "longlong"),
     ]
     # Bypass the page's Content Security Policy, which would block the injected axe script.
     with browser.new_context(viewport=viewport, color_scheme=scheme, bypass_csp=True) as context:

@@ -109,7 +109,7 @@ def test_hostile_keys_and_values_stay_text(page, node, client):
     page.get_by_role("searchbox").fill(HOSTILE[b"a\nb\\x00\0"])
     expect(names).to_have_count(1)
     shown = [f"bad/{name}" for name in HOSTILE.values()]
-    page.goto(url_of(node, f"leases?id={lease}"))
+    page.goto(url_of(node, f"leases?id={lease:x}"))
     expect(page.locator("li a")).to_have_text(shown)
     page.goto(url_of(node, f"watch?prefix=bad/&from={revisions[0].header.revision}"))
     expect(page.locator("summary .mono")).to_have_text(shown[::-1])

@@ -12,11 +12,12 @@ from playwright.sync_api import expect
 
 from tests.console.browser import press, url_of
 from tests.console.clients import put_all, zetcdctl
+from tests.console.timing import skip_time, wait_for_update
 from tests.integration.cluster import Cluster
 from tests.integration.snapshot_files import make_member
 from zetcd.client import Client
 
-pytestmark = pytest.mark.timeout(600)
+pytestmark = [pytest.mark.timeout(600), pytest.mark.usefixtures("quick_polls")]
 
 
 @contextlib.contextmanager
@@ -31,11 +32,6 @@ def frozen(node):
 def watch(page, node, query):
     page.goto(url_of(node, f"watch?{query}"))
     expect(page.locator(".age")).to_contain_text("as of")
-
-
-def wait_for_update(page):
-    """Wait until the page has confirmed once more that it is current."""
-    expect(page.locator(".age")).not_to_have_text(page.locator(".age").inner_text())
 
 
 def test_a_quiet_watch_skips_nothing_over_a_compaction_and_a_reconnect(page, node, client):
@@ -118,6 +114,7 @@ def test_a_watch_notices_that_only_its_stream_hangs(page, node, client):
         page.goto(url_of(node, "watch?prefix=stream/"))
     client.put(b"stream/a")
     expect(page.locator(".outdated")).to_contain_text("Not current")
+    skip_time(page, 15)
     expect(page.locator("summary")).to_contain_text(["put stream/a"])
     expect(page.locator(".outdated")).to_be_empty()
 
@@ -188,7 +185,7 @@ def test_top_keeps_a_selected_suggestion_and_says_that_it_is_older(page, node):
 def test_leases_keep_their_time_until_new_numbers_arrive(page, node, client):
     lease = client.lease_grant(600).id
     page.clock.set_fixed_time("2030-01-01T10:00:00Z")
-    page.goto(url_of(node, f"leases?id={lease}"))
+    page.goto(url_of(node, f"leases?id={lease:x}"))
     shown = page.locator(".age time")
     expect(shown).to_have_attribute("datetime", "2030-01-01T10:00:00Z")
     client.lease_revoke(lease)
@@ -203,21 +200,22 @@ def test_leases_keep_their_time_until_new_numbers_arrive(page, node, client):
     expect(shown).to_have_attribute("datetime", "2030-01-01T11:00:00Z")
 
 
-@pytest.mark.parametrize("lease", [0x1234, 0x694D7A5B3C2E1F0A, -0x7B])
-def test_a_lease_is_found_by_the_id_that_zetcdctl_prints(page, node, client, lease):
-    client.lease_grant(600, lease_id=lease)
-    client.put(b"found", lease=lease)
-    (printed,) = (
-        line
-        for line in zetcdctl(f"--endpoints={node.endpoint}", "lease", "list").splitlines()[1:]
-        if int(line, 16) == lease
-    )
-    page.goto(url_of(node, "leases"))
-    for text, result in (("xyz", "xyz is not a lease id"), (printed, "To revoke it")):
-        page.get_by_label("Lease id").fill(text)
-        press(page, "Find")
-        expect(page.get_by_text(result)).to_be_visible()
-    page.goto("about:blank")
-    page.goto(url_of(node, f"leases?id={printed}"))
-    expect(page.get_by_role("link", name="found")).to_be_visible()
-    client.lease_revoke(lease)
+def test_a_lease_is_found_by_the_id_that_zetcdctl_prints(page, node, client):
+    leases = (0x1234, 0x6940123456789012, 0x694D7A5B3C2E1F0A, -0x7B)
+    for lease in leases:
+        client.lease_grant(600, lease_id=lease)
+        client.put(b"found/%d" % lease, lease=lease)
+    listed = zetcdctl(f"--endpoints={node.endpoint}", "lease", "list").splitlines()[1:]
+    printed = {int(line, 16): line for line in listed}
+    for lease in leases:
+        page.goto(url_of(node, f"leases?id={printed[lease]}"))
+        found = page.get_by_role("link", name=f"found/{lease}")
+        expect(found).to_be_visible()
+        for text, result in (
+            ("xyz", page.get_by_text("xyz is not a lease id")),
+            (printed[lease], found),
+        ):
+            page.get_by_label("Lease id").fill(text)
+            press(page, "Find")
+            expect(result).to_be_visible()
+        client.lease_revoke(lease)

@@ -52,7 +52,7 @@ def test_a_long_key_is_shortened_in_lists_and_whole_on_its_page(page, node, clie
     names.first.click()
     expect(page.locator("h2")).to_have_text(f"long/{name}")
     short = f"long/{name[:43]}…{name[-24:]}"
-    page.goto(url_of(node, f"leases?id={lease}"))
+    page.goto(url_of(node, f"leases?id={lease:x}"))
     expect(page.locator("li a")).to_have_text([short])
     page.goto(url_of(node, f"watch?prefix=long/f&from={revision}"))
     expect(page.locator("summary .mono")).to_have_text([short])

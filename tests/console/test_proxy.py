@@ -78,6 +78,7 @@ def member_behind(url):
     return int(post(url, "maintenance/status", {})[1]["header"]["member_id"])
 
 
+@pytest.mark.usefixtures("quick_polls")
 @pytest.mark.parametrize("fault", ["frozen", "cut off"])
 def test_a_watch_and_the_pages_move_to_a_member_that_serves(page, members, network, fault):
     first, second = members.followers()
@@ -136,6 +137,7 @@ def test_it_stays_without_a_quorum_and_during_an_election(page, members, network
         assert member_behind(url) == first.member_id()
 
 
+@pytest.mark.usefixtures("quick_polls")
 def test_an_active_user_stays_signed_in_at_a_member_that_never_saw_the_token(page, members):
     first, second = members.followers()
     with Client(members.endpoints, timeout=60) as client:
@@ -159,6 +161,7 @@ def test_an_active_user_stays_signed_in_at_a_member_that_never_saw_the_token(pag
 
             wait_until(is_old, "the token is older than its lifetime")
             first.kill()
+            assert post(url, "kv/range", key, token)[0] == 200
             page.reload()
             expect(page.locator(".value")).to_have_text("1")
             expect(page.locator(".user")).to_have_text("root")

@@ -6,10 +6,12 @@ import pytest
 from playwright.sync_api import expect
 
 from tests.console.browser import press, sign_in, url_of
+from tests.console.timing import skip_time, wait_for_update
+from tests.waiting import wait_until
 from zetcd.client import Client
 from zetcd.messages.auth import PermissionType
 
-pytestmark = pytest.mark.timeout(600)
+pytestmark = [pytest.mark.timeout(600), pytest.mark.usefixtures("quick_polls")]
 
 
 @pytest.fixture(scope="module")
@@ -118,10 +120,46 @@ def test_a_watch_resumes_after_its_user_signs_in_again(page, node, root, user):
 
 
 def test_an_idle_tab_hides_its_page_until_it_has_checked_its_user(page, node, user):
-    page.clock.install()
     open_key(page, node, user)
-    page.clock.fast_forward("31:00")
+    skip_time(page, 31 * 60)
     expect(page.get_by_text("inactive for 30 minutes")).to_be_visible()
     expect(page.locator("body")).not_to_contain_text("classified")
     page.keyboard.press("Shift")
     expect(page.locator(".value")).to_have_text("classified")
+
+
+def test_an_idle_tab_watches_without_its_token_until_its_user_is_gone(page, node, root, user):
+    page.goto(url_of(node, "watch?prefix=mine/"))
+    sign_in(page, user, "pw")
+    expect(page.locator(".age")).to_contain_text("as of")
+    root.put(b"mine/early")
+    expect(page.locator("summary")).to_have_count(1)
+
+    def is_anonymous_check(request):
+        return request.url.endswith("/overview") and "grpc-metadata-token" not in request.headers
+
+    with page.expect_request(is_anonymous_check):
+        skip_time(page, 31 * 60)
+    root.put(b"mine/private")
+    expect(page.locator("summary")).to_have_count(2)
+    requests = []
+    page.on("request", lambda request: requests.append(is_anonymous_check(request)))
+    for _ in range(2):
+        wait_for_update(page)
+    assert all(requests)
+    expect(page.locator(".outdated")).to_be_empty()
+    root.user_delete(user)
+    expect(page.get_by_text("inactive for 30 minutes")).to_be_visible()
+    expect(page.locator("body")).not_to_contain_text("private")
+
+
+def test_a_revoked_role_takes_its_keys_off_the_screen(page, node, root, user):
+    open_key(page, node, user)
+    watch = watch_in_copy(page, node, root)
+    knows_roles = "import('./session.js').then(({ session }) => session.permissions)"
+    wait_until(lambda: all(tab.evaluate(knows_roles) for tab in (page, watch)), "the roles load")
+    root.user_revoke_role(user, "mine")
+    for tab in (page, watch):
+        expect(tab.get_by_text("Your roles do not allow this.", exact=True).first).to_be_visible()
+        expect(tab.locator(".value, summary")).to_have_count(0)
+        expect(tab.locator(".user")).to_have_text(user)

@@ -10,7 +10,7 @@ from zetcd.client import Client
 from zetcd.messages.auth import PermissionType
 from zetcd.messages.limits import Limit, LimitSetRequest, LimitSetResponse
 
-pytestmark = pytest.mark.timeout(600)
+pytestmark = [pytest.mark.timeout(600), pytest.mark.usefixtures("quick_polls")]
 
 NAME = "<i>ada</i>"
 
@@ -105,7 +105,7 @@ def test_a_user_who_sees_some_keys_of_a_lease_is_not_offered_to_revoke_it(page, 
     lease = root.lease_grant(600).id
     for key in (b"team/own/leased", b"secret-leased"):
         root.put(key, lease=lease)
-    page.goto(url_of(node, f"leases?id={lease}"))
+    page.goto(url_of(node, f"leases?id={lease:x}"))
     sign_in(page, NAME, "pw")
     expect(page.get_by_text("1 key that you may read")).to_be_visible()
     expect(page.get_by_text("lease revoke")).to_have_count(0)

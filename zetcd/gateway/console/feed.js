@@ -2,13 +2,14 @@
 // reported as skipped.
 //
 // A silent stream looks the same as a hung one. The feed therefore reads the cluster's revision at intervals, and counts
-// as current only if the stream has reached it, through events or progress notifications.
+// as current only if the stream has reached it, through events or progress notifications. An idle tab makes no requests,
+// so that its token expires. It keeps the stream that it has, and goes by the progress notifications alone.
 
 import { CallError, asCallError, attempt, call, listen, post } from "./api.js";
 import { fromBase64, prefixEnd } from "./bytes.js";
 import { number } from "./format.js";
 import { repeat } from "./live.js";
-import { isLocked } from "./session.js";
+import { isIdle, isLocked, session } from "./session.js";
 
 const RETRY_MS = 2000;
 // Reopen a stream that is behind and has been silent for this long. The limit then doubles, in case it was only slow.
@@ -98,6 +99,7 @@ export class Feed {
   #close() {
     this.#stream?.controller.abort();
     this.#stream = null;
+    session.isWatching = false;
   }
 
   #fail(cause) {
@@ -110,7 +112,7 @@ export class Feed {
 
   /** Compares the feed with the cluster, and opens the stream if it is closed. */
   async #check(signal) {
-    if (this.#isUnwanted()) return;
+    if (this.#isUnwanted() || isIdle()) return;
     const [before, known] = [this.#revision, Math.max(this.#revision, this.#last?.revision ?? 0)];
     const { header } = await call(
       "kv/range",
@@ -199,9 +201,13 @@ export class Feed {
       if (stream !== this.#stream) return;
       const wasBehind = this.#next <= this.#revision;
       if (result.compact_revision) return this.#passCompaction(Number(result.compact_revision));
+      session.isWatching = true;
       if (result.created) this.view.opened();
       else if (result.events) this.#deliver(result, stream);
-      else this.#moveTo(Number(result.header.revision) + 1);
+      else {
+        this.#moveTo(Number(result.header.revision) + 1);
+        if (isIdle()) this.#confirm();
+      }
       if (stream === this.#stream && (wasBehind || result.created) && this.#next > this.#revision) this.#confirm();
     }
   }

@@ -115,7 +115,7 @@ function summary(key, entry, revision) {
   if (!entry) return revision ? `This key did not exist at revision ${number(revision)}.` : "This key does not exist.";
   const lease = entry.lease && [
     ", lease ",
-    h("a", { href: address("leases", { id: entry.lease }) }, leaseName(entry.lease)),
+    h("a", { href: address("leases", { id: leaseName(entry.lease) }) }, leaseName(entry.lease)),
   ];
   const written = entry.version === 1 ? "written once, at" : `written ${counted(entry.version, "time")}, last at`;
   const owner = isKubernetes(key, entry.value) && " Only the Kubernetes API server may change it.";

@@ -38,7 +38,7 @@ async function listView(start, signal) {
   const { leases = [], next } = await read("zetcd/leasepage", { start, limit: PAGE_LEASES, keys: 1 }, signal);
   const left = remainingTimes(leases, signal);
   const rows = leases.map(({ id, granted_ttl: ttl = 0, count = 0, is_partial: isPartial, keys = [] }, place) => [
-    h("a.mono", { href: address("leases", { id }) }, leaseName(id)),
+    h("a.mono", { href: address("leases", { id: leaseName(id) }) }, leaseName(id)),
     keys.map(keyLink),
     `${number(count)}${isPartial ? "+" : ""}`,
     duration(ttl),
@@ -51,7 +51,7 @@ async function listView(start, signal) {
     h(
       "div.row",
       start && h("a", { href: address("leases") }, "First page"),
-      next && h("a", { href: address("leases", { start: next }) }, "Next page"),
+      next && h("a", { href: address("leases", { start: leaseName(next) }) }, "Next page"),
     ),
   ];
 }
@@ -78,15 +78,11 @@ async function leaseView(id, signal) {
   ];
 }
 
-/** Converts a hexadecimal id, as zetcdctl prints it, to the API's decimal form. Returns null if it is not an id. */
-function fromHex(text) {
-  const [, sign, digits] = /^(-?)(?:0x)?0*([1-9a-f][\da-f]{0,15})$/i.exec(text.trim()) ?? [];
-  return digits ? String(BigInt.asIntN(64, BigInt(`0x${digits}`) * (sign ? -1n : 1n))) : null;
+/** Converts a hexadecimal id, as zetcdctl prints it, to the API's decimal form, or to undefined if it is invalid. */
+function fromHex(text = "") {
+  const [, sign, digits] = /^(-?)(?:0x)?0*([1-9a-f][\da-f]{0,15})$/i.exec(text) ?? [];
+  return digits && String(BigInt.asIntN(64, BigInt(`0x${digits}`) * (sign ? -1n : 1n)));
 }
-
-/** Returns the id in a URL. The console's links are decimal, and any other id is read as hexadecimal. */
-const idOf = (text) =>
-  /^-?[1-9]\d{0,18}$/.test(text) && BigInt.asIntN(64, BigInt(text)) === BigInt(text) ? text : fromHex(text);
 
 const notAnId = (text) =>
   h(
@@ -105,20 +101,14 @@ export function leasesPage(left) {
   });
   let shown = {};
   function show(parameters) {
-    const [id, start] = [parameters.id, parameters.start].map((text) => (text && idOf(text)) || undefined);
+    const [id, start] = [parameters.id, parameters.start].map(fromHex);
     shown = parameters;
-    if (parameters.id && !id) refuse(parameters.id);
-    else body.load((signal) => (id ? leaseView(id, signal) : listView(start, signal)));
-  }
-  function refuse(text) {
+    if (id || !parameters.id) return body.load((signal) => (id ? leaseView(id, signal) : listView(start, signal)));
     body.stop();
-    body.replace(notAnId(text));
+    body.replace(notAnId(parameters.id));
   }
   function find() {
-    const text = box.value.trim();
-    const id = fromHex(text);
-    if (text && !id) return refuse(text);
-    const hash = address("leases", { id });
+    const hash = address("leases", { id: box.value.trim() });
     if (hash === location.hash) show(shown);
     else location.hash = hash;
   }

@@ -20,6 +20,8 @@ export const session = {
   lastInput: Date.now(),
   /** Whether the tab has stopped checking that its user still exists. It stays set until the next check. */
   isPaused: false,
+  /** Whether a watch's stream is open. The member ends it once the user is gone, so the tab need not check. */
+  isWatching: false,
 };
 // The user whose data this tab has loaded. Unlike `session.user`, only a reload clears it.
 let owner = session.user;
@@ -68,7 +70,7 @@ function setToken(token) {
 }
 
 /** Discards a token that the member has rejected. */
-export function expire() {
+function expire() {
   Object.assign(session, { needsUser: true, isPaused: false });
   setToken("");
   announce("session");
@@ -164,20 +166,28 @@ function signInProblem({ message }) {
   return `Sign-in failed: ${message}`;
 }
 
+// The revision of the users and roles at which the permissions were loaded.
+let loadedAt = "";
+
 /**
- * Loads the permissions granted by the user's roles. The console uses them only to hide buttons; the member still
- * authorizes every request.
+ * Loads the permissions granted by the user's roles, if they may have changed. The member still authorizes every
+ * request. If the user may read less than before, reloads the page, which may be showing those keys.
  */
 export async function loadPermissions() {
   const ask = (path, body) => attempt(path, body, { needsLeader: true, seconds: 3 });
   try {
+    const { authRevision } = await ask("auth/status", {});
+    if (authRevision === loadedAt) return;
     const { roles = [] } = await ask("auth/user/get", { name: session.user });
     const own = roles.includes("root") ? null : roles.map((role) => ask("auth/role/get", { role }));
-    session.permissions = own && (await Promise.all(own)).flatMap(({ perm = [] }) => perm).map(permission);
+    const granted = own && (await Promise.all(own)).flatMap(({ perm = [] }) => perm).map(permission);
+    const isKept = (old) => !old.reads || granted.some((each) => each.reads && includes(each, old));
+    if (loadedAt && granted && !session.permissions?.every(isKept)) location.reload();
+    [session.permissions, loadedAt] = [granted, authRevision];
+    announce("session");
   } catch {
-    session.permissions = null;
+    // The next check of the token tries again.
   }
-  announce("session");
 }
 
 const permission = ({ permType = "READ", key, range_end: end }) => ({
@@ -188,6 +198,9 @@ const permission = ({ permType = "READ", key, range_end: end }) => ({
 });
 
 const covers = ({ key, end }, wanted) => (end ? key <= wanted && (end === "\0" || wanted < end) : key === wanted);
+
+const includes = (outer, { key, end }) =>
+  covers(outer, key) && (!end || outer.end === "\0" || (end !== "\0" && end <= outer.end));
 
 /** Returns whether the user may write this key or, if no key is given, at least one key. */
 export const mayWrite = (key) =>

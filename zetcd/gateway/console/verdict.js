@@ -4,7 +4,7 @@
 import { attempt, credentials, listen } from "./api.js";
 import { command, h, patch } from "./dom.js";
 import { repeat } from "./live.js";
-import { isIdle, noteAccess, setPaused } from "./session.js";
+import { isIdle, loadPermissions, noteAccess, session, setPaused } from "./session.js";
 
 export const TONES = { healthy: "good", warning: "warn", "at-risk": "bad", unavailable: "bad", unknown: "warn" };
 // Maps commands to their equivalent console pages.
@@ -53,10 +53,11 @@ export function verdictBanner() {
   async function check() {
     if (document.hidden && !credentials.token) return;
     const wasIdle = isIdle();
-    if (wasIdle) setPaused(true);
+    if (wasIdle && !session.isWatching) setPaused(true);
     const { verdict } = await readOverview(Math.floor(Date.now() / 1000)).catch(() => ({ verdict: SILENT }));
     if (!wasIdle) setPaused(false);
     patch(element, bannerView(verdict));
+    if (credentials.token && !wasIdle) await loadPermissions();
   }
   listen("active", repeat(check, undefined, { inBackground: true }));
   return element;

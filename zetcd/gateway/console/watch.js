@@ -33,7 +33,7 @@ function lineView(change) {
     h("span.small.soft", version > 0 && size(bytes)),
   );
   const ontoggle = ({ target }) => target.open && body.load(read);
-  return h("li", { "data-revision": revision }, h("details", { ontoggle }, summary, body.element));
+  return h("li", h("details", { ontoggle }, summary, body.element));
 }
 
 /** Returns the sub-prefixes with the most changes. */
