@@ -27,15 +27,16 @@ def delay_after(syncs):
 @pytest.mark.parametrize(
     ("durations", "expected"),
     [
-        ([0.1] * 4, 0.02),
-        ([0.1, 0.1, 0.1, 0.2], 0.04),
-        ([5] * 4, 0.05),
+        ([0.1] * 4, 0.08),
+        ([0.1, 0.1, 0.1, 0.2], 0.08),
+        ([0.03, 0.1, 0.1, 0.2], 0.04),
+        ([5] * 4, 0.15),
         ([0.1] * 3, 0),
         ([0.01] * 4, 0),
         ([0.1] * 4 + [0.001], 0),
     ],
 )
-def test_the_delay_is_a_share_of_the_last_of_several_slow_syncs(durations, expected):
+def test_the_delay_is_limited_by_several_slow_syncs(durations, expected):
     assert delay_after((CONCURRENT, each) for each in durations) == pytest.approx(expected)
 
 
@@ -54,5 +55,28 @@ def test_the_delay_ends_once_the_answered_clients_have_written_again():
     delay = CommitDelay(4096)
     delay.record_sync(CONCURRENT, 0.1, 0.0)
     others = [append(8, 5), append(9, 5)]
-    assert delay.can_wait([*others, append(10, 7)])
-    assert not delay.can_wait([*others, append(10, 7), append(11, 7)])
+    assert delay.can_wait([*others, append(10, 7)], 0.0)
+    assert not delay.can_wait([*others, append(10, 7), append(11, 7)], 0.0)
+
+
+def test_the_delay_goes_on_only_while_clients_keep_returning():
+    delay = CommitDelay(4096)
+    for _ in range(SYNCS_COUNT):
+        delay.record_sync([append(index, 0) for index in range(1, 11)], 0.1, 0.0)
+    returned = [append(index, 10) for index in range(11, 20)]
+    assert delay.can_wait(returned[:5], 0.01)
+    assert delay.until == pytest.approx(0.05)
+    assert delay.can_wait(returned[:5], 0.02)
+    assert delay.until == pytest.approx(0.05)
+    assert delay.can_wait(returned[:8], 0.045)
+    assert delay.until == pytest.approx(0.061)
+    assert delay.can_wait(returned, 0.06)
+    assert delay.until == pytest.approx(0.075)
+
+
+def test_independent_writes_end_the_delay():
+    """All of these writes were proposed before the previous batch was committed."""
+    syncs = [([append(2 * n, 0), append(2 * n + 1, 0)], 0.1) for n in range(1, 31)]
+    assert delay_after(syncs[:5]) == pytest.approx(0.08)
+    assert delay_after(syncs[:10]) == pytest.approx(0.02)
+    assert delay_after(syncs) == 0
