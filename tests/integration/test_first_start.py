@@ -94,7 +94,7 @@ def test_a_member_whose_file_lacks_the_list_is_offered_a_common_start(nodes):
     first.start()
     second.start()
     steps = finding_at(first, "member-not-joined").steps
-    assert "m2 has the wrong initial-cluster" in steps[-1].text
+    assert f"m2 at {second.peer_url} has the wrong initial-cluster" in steps[-1].text
     set_aside(second)
     second.write_config(listing(first, second))
     second.start_serving()
@@ -120,7 +120,7 @@ def test_a_member_that_starts_before_it_is_added_is_told_how_to_join(tmp_path, i
         # zetcdctl would aim a step's command at the member that was asked, which is the wrong cluster.
         assert not any(each.command for each in steps)
         said = " ".join(each.text for each in steps)
-        commands = [shlex.split(each) for each in re.findall("`(.+?)`", said)]
+        commands = [shlex.split(each) for each in re.findall("`(.+? add .+?)`", said)]
         assert len(commands) == (0 if is_alone else 1)
         for _, *words in commands:
             done = Control([first.endpoint]).run(*words)

@@ -10,15 +10,16 @@ from collections.abc import Iterable
 from typing import Final
 
 from zetcd.common.scalars import NodeID
+from zetcd.messages.codec import encode
 from zetcd.messages.health import OtherCluster
 from zetcd.messages.node import MembersResponse
 
 _QUERY_SECONDS: Final = 1.0
 #: A list is forgotten after this many election timeouts without an answer.
 _SILENT_TIMEOUTS: Final = 10
-#: The limits on the nodes that are tracked, and on the members of each. They bound the size of a health report.
+#: The limits on the nodes that are tracked, and on the size of each list. They bound the size of a health report.
 _NODES_MAX: Final = 8
-_MEMBERS_MAX: Final = 32
+_LIST_BYTES_MAX: Final = 16 * 1024
 
 
 class OtherClusters:
@@ -52,7 +53,7 @@ class OtherClusters:
         """Record a member list, unless it is of this member's own cluster."""
         has_room = response.sender in self._answers or len(self._answers) < _NODES_MAX
         is_other = response.cluster_id != self._cluster_id
-        if is_other and has_room and len(response.members) <= _MEMBERS_MAX:
+        if is_other and has_room and len(encode(response)) <= _LIST_BYTES_MAX:
             found = OtherCluster(response.cluster_id, response.sender, response.members)
             self._answers[response.sender] = (found, now)
 

@@ -1,7 +1,8 @@
 """Findings about members whose first start had the wrong settings. The raft actor also logs them.
 
 A member derives its cluster id from ``initial-cluster`` and ``initial-cluster-token``, and stores it. The members that
-disagree are found by comparing their member lists. No step deletes anything.
+disagree are found by comparing their member lists. The lists cannot show which cluster is the intended one, or whether
+a member was restored, so the steps that keep its data come first. No step deletes anything.
 """
 
 from __future__ import annotations
@@ -20,9 +21,12 @@ from zetcd.messages.request_text import printable
 
 CODES: Final = (codes.INITIAL_SETTINGS_DIFFER, codes.MEMBER_NOT_JOINED, codes.MEMBER_NOT_FOUNDING)
 _ASIDE: Final = "move its data directory aside (and its wal-dir, if that is separate)"
+_STARTED_EARLY: Final = (
+    'it first started before it was added, or without initial-cluster-state = "existing"'
+)
 _RESTORED: Final = Step(
-    "If you were restoring a backup, instead restore it again on every member, with the same --initial-cluster and "
-    "--initial-cluster-token."
+    "If you were restoring or importing data, skip the other steps. Stop all members, and restore it again on each, "
+    "into a new directory and with the same --initial-cluster and --initial-cluster-token."
 )
 
 
@@ -40,13 +44,19 @@ def first_start_findings(view: ClusterView) -> Iterator[Finding]:
         running = next(filter(has_served, others), None)
         if not has_begun and running is None:
             yield _settings_differ(own, others)
-        elif running is not None and (not has_begun or _awaits(running, own.node())):
+        elif running is not None and not has_begun:
             yield _not_joined(own, running, Severity.CRITICAL, own.node())
-        elif has_begun:
+        elif running is not None and _awaits(running, own.node()):
+            # A mistyped `member add` in another cluster must not make this one critical.
+            severity = Severity.WARNING if len(own.members) == 1 else Severity.NOTE
+            yield _both_serve(own, running, severity, own.node())
+        else:
             # If both have served, only an unused entry in the member list shows which cluster is the intended one.
             for each in others:
-                if running is None or _awaits(own, each.node()):
-                    entry = entry_for(each.node(), own.members)
+                entry = entry_for(each.node(), own.members)
+                if running is not None and entry is not None and not entry.name:
+                    yield _both_serve(each, own, Severity.WARNING, entry)
+                elif running is None:
                     severity = Severity.NOTE if entry is None else Severity.WARNING
                     yield _not_joined(each, own, severity, entry)
     if not has_begun:
@@ -73,6 +83,11 @@ def _name(member: Member) -> str:
     return printable(member.name) or f"{member.id:x}"
 
 
+def _located(member: Member) -> str:
+    """Return the name with a peer URL, because two clusters often use the same names."""
+    return " at ".join((_name(member), *map(printable, member.peer_urls[:1])))
+
+
 def _entries(members: Iterable[Member]) -> str:
     ordered = sorted(members, key=lambda each: each.name)
     return ",".join(f"{each.name}={url}" for each in ordered for url in each.peer_urls)
@@ -91,12 +106,12 @@ def _settings_differ(own: OtherCluster, others: Sequence[OtherCluster]) -> Findi
     setting = "the setting initial-cluster" + ("" if details else "-token")
     text = f"The cluster cannot start, because {setting} on {here} differs from that on {there}."
     steps = (
+        _RESTORED,
         Step(f'Make {setting} the same on all members, and leave initial-cluster-state at "new".'),
         Step(
             f"A member keeps the value of its first start. So stop each member that had a wrong one, {_ASIDE}, "
             "and start it again."
         ),
-        _RESTORED,
     )
     entries = (entry_for(each.node(), own.members) for each in others)
     ids = tuple(f"{each.id:x}" for each in entries if each is not None)
@@ -108,50 +123,80 @@ def _settings_differ(own: OtherCluster, others: Sequence[OtherCluster]) -> Findi
 def _not_joined(
     stray: OtherCluster, running: OtherCluster, severity: Severity, about: Member | None
 ) -> Finding:
-    """Explain how the node that answered for ``stray`` joins ``running``."""
+    """Explain how the node that answered for ``stray``, which has never served, joins ``running``."""
     node = stray.node()
-    name, host = _name(node), _name(running.node())
+    name, host = _located(node), _located(running.node())
     entry = entry_for(node, running.members)
-    cause = 'it first started before it was added, or without initial-cluster-state = "existing"'
+    cause = _STARTED_EARLY
     if entry is not None and entry.name:
-        cause = "it started without data, and with another initial-cluster or initial-cluster-token"
+        cause = (
+            "it was restored or first started with another initial-cluster or initial-cluster-token"
+        )
     text = (
         f"{name} has founded a separate cluster instead of joining that of {host}, because {cause}."
     )
-    steps = []
-    if has_served(stray):
+    steps = [_RESTORED]
+    if entry is None:
         steps.append(
-            Step(f"Save any keys that clients wrote to {name}, because they will not be merged.")
+            Step(
+                f"If {host} belongs to an unrelated cluster, skip the other steps, and correct the peer URL "
+                "with which one cluster reaches the other."
+            )
         )
     steps.append(Step(f"Stop {name}, and {_ASIDE}."))
     if entry is None:
         steps.append(_add_step(node, running))
-    peers = [each for each in running.members if each.name not in ("", node.name) and each != entry]
-    listed = printable(json.dumps(_entries([*peers, node]), ensure_ascii=False))
-    steps.append(
-        Step(
-            f'Start {name} with initial-cluster-state = "existing" and initial-cluster = {listed}.'
-        )
-    )
+    steps.append(_start_step(node, running))
     if entry is None and len(running.members) == 1:
         steps.append(
             Step(
-                f"If they were meant to start a new cluster together, {host} has the wrong initial-cluster. Instead "
-                f"of the steps above, correct that, stop {host}, {_ASIDE}, and start it again without its keys."
+                f"If they were meant to start a new cluster together, {host} has the wrong initial-cluster. Only if "
+                f"it has no keys that you need, you can instead correct that, stop it, {_ASIDE}, and start it again."
             )
         )
-    elif entry is None:
-        other = f"If {host} belongs to an unrelated cluster, add nothing, and correct initial-cluster on {name}."
-        steps.append(Step(other))
-    elif entry.name:
-        steps.append(_RESTORED)
     ids = () if about is None else (f"{about.id:x}",)
     return Finding(codes.MEMBER_NOT_JOINED, severity, text, tuple(steps), ids)
 
 
+def _both_serve(
+    stray: OtherCluster, running: OtherCluster, severity: Severity, about: Member
+) -> Finding:
+    """Report that ``running`` has added the URL of a node that serves ``stray``. Either may be the mistake."""
+    node = stray.node()
+    name, host = _located(node), _located(running.node())
+    text = f"{name} was added to the cluster of {host}, but it serves a separate cluster with its own data."
+    entry = entry_for(node, running.members) or node
+    steps = [
+        Step(
+            f"If {name} should stay in its cluster, change nothing on it, and run "
+            f"`zetcdctl member remove {entry.id:x}` against {host}."
+        )
+    ]
+    if len(stray.members) == 1:
+        move = (
+            f"If it was meant to join, {_STARTED_EARLY}. Then save the keys that clients wrote to it, because they "
+            f"will not be merged. Stop it, and {_ASIDE}."
+        )
+        steps += [Step(move), _start_step(node, running)]
+    else:
+        steps.append(
+            Step("If it was meant to move, first remove it from the cluster that it serves now.")
+        )
+    return Finding(codes.MEMBER_NOT_JOINED, severity, text, tuple(steps), (f"{about.id:x}",))
+
+
+def _start_step(node: Member, running: OtherCluster) -> Step:
+    entry = entry_for(node, running.members)
+    peers = [each for each in running.members if each.name not in ("", node.name) and each != entry]
+    listed = printable(json.dumps(_entries([*peers, node]), ensure_ascii=False))
+    return Step(
+        f'Start {_located(node)} with initial-cluster-state = "existing" and initial-cluster = {listed}.'
+    )
+
+
 def _add_step(node: Member, running: OtherCluster) -> Step:
     """Put the command into the text. zetcdctl would aim a step's command at its endpoints, which may be the node's."""
-    name, host = _name(node), _name(running.node())
+    name, host = _name(node), _located(running.node())
     urls = shlex.quote(printable(f"--peer-urls={','.join(node.peer_urls)}"))
     namesake = next((each for each in running.members if each.name == node.name), None)
     if namesake is not None:
