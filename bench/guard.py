@@ -28,7 +28,7 @@ ROOT = Path(__file__).parents[1]
 #: The parent directory of all benchmark clusters. It is ignored by git.
 RUNS_DIR = ROOT / ".bench-runs"
 _PIDS = "pids"
-#: The name of a `Directory`. Anything else in its parent belongs to the user.
+#: The name of a `Directory`. Anything with another name, or without a file of pids, belongs to the user.
 _NAME = re.compile(r".+-\d+-\d{9,}")
 _END_SECONDS_MAX = 10.0
 #: Non-empty once Ctrl-C or SIGTERM has been received.
@@ -60,6 +60,7 @@ class Directory:
         """Create the directory. If `clean` manages the parent directory, lock it with `only_one` first."""
         self.path = parent / f"{name}-{os.getpid()}-{time.monotonic_ns()}"
         self.path.mkdir(mode=0o700, parents=True)
+        (self.path / _PIDS).touch()
 
     def remember(self, pid: int) -> None:
         """Record that a process belongs to this directory's cluster."""
@@ -88,7 +89,7 @@ def leftovers(parent: Path = RUNS_DIR) -> list[Leftover]:
     return [
         Leftover(path, tuple(each.pid for each in _running(path)))
         for path in sorted(parent.iterdir())
-        if path.is_dir() and _NAME.fullmatch(path.name)
+        if _NAME.fullmatch(path.name) and (path / _PIDS).is_file()
     ]
 
 
@@ -138,7 +139,7 @@ def only_one(parent: Path = RUNS_DIR, *, refuse_leftovers: bool = True) -> Itera
         Refused: another benchmark is running, or an earlier run was not cleaned up.
     """
     parent.mkdir(parents=True, exist_ok=True)
-    with (parent / "lock").open("w") as lock:
+    with (parent / "lock").open("a") as lock:
         try:
             fcntl.flock(lock, fcntl.LOCK_EX | fcntl.LOCK_NB)
         except BlockingIOError:

@@ -3,6 +3,7 @@
 import json
 import os
 import select
+import shutil
 import signal
 import socket
 import subprocess
@@ -26,6 +27,7 @@ pytestmark = pytest.mark.integration
 
 #: Other tests run members on the same disk.
 QUICK = ("--beside-members", "--seconds", "0.2")
+IMAGE_ETCD = Path(__file__).parents[2] / "deploy/image/etcd"
 
 
 class Bench:
@@ -35,11 +37,6 @@ class Bench:
         self.disk, self.programs = home / "disk", home / "bin"
         self.disk.mkdir()
         self.programs.mkdir()
-
-    def install_etcd(self, script):
-        program = self.programs / "etcd"
-        program.write_text(f"#!/bin/sh\n{script}\n")
-        program.chmod(0o755)
 
     def start(self, *arguments, **variables):
         return subprocess.Popen(
@@ -78,7 +75,7 @@ def etcd():
 
 
 def test_both_systems_get_the_same_loads_whatever_the_variables_say(bench, etcd, tmp_path):
-    bench.install_etcd(f'exec {etcd} "$@"')
+    (bench.programs / "etcd").symlink_to(etcd)
     with socket.create_server(("127.0.0.1", 0)) as other:
         url = f"http://127.0.0.1:{other.getsockname()[1]}"
         variables = dict.fromkeys(("ETCDCTL_ENDPOINTS", "ZETCD_ENDPOINTS"), url)
@@ -103,7 +100,8 @@ def test_both_systems_get_the_same_loads_whatever_the_variables_say(bench, etcd,
 
 
 def test_an_etcd_that_is_zetcd_is_not_compared(bench):
-    bench.install_etcd(f'exec {sys.executable} -m zetcd etcd "$@"')
+    shutil.copy(IMAGE_ETCD, bench.programs)
+    (bench.programs / "etcd").chmod(0o755)
     code, output, errors = bench.run(".", *QUICK)
     assert code == 0, errors
     assert mentions(output, "fsync", "PUTS/S", "is zetcd, not etcd")
@@ -112,11 +110,27 @@ def test_an_etcd_that_is_zetcd_is_not_compared(bench):
     assert (code, "is zetcd, not etcd" in errors) == (2, True)
 
 
-def test_an_etcd_that_exits_is_reported_with_its_log(bench):
-    bench.install_etcd('echo "etcd Version: 3.6.0"; echo "no such flag"; exit 3')
-    code, output, errors = bench.run(".", *QUICK, "--json")
-    assert code == 1
-    assert mentions(errors, "code 3", "no such flag")
+def test_a_script_is_never_run_because_it_could_add_a_real_members_settings(bench, tmp_path):
+    program = bench.programs / "etcd"
+    program.write_text(f'#!/bin/sh\necho "etcd Version: 3.6.0"; : > {tmp_path}/ran\n')
+    program.chmod(0o755)
+    code, _, errors = bench.run(".", *QUICK, "--etcd", "etcd")
+    assert code == 2
+    assert mentions(errors, "is a script", "executable")
+    assert not (tmp_path / "ran").exists()
+
+
+def test_an_etcd_that_exits_is_reported_with_its_log(bench, etcd):
+    with bench.start(
+        ".", "--beside-members", "--seconds", "2", "--json", "--etcd", etcd
+    ) as process:
+        assert any("] etcd, 1 client" in line for line in process.stderr)
+        (child,) = psutil.Process(process.pid).children()
+        child.kill()
+        errors, output = process.stderr.read(), process.stdout.read()
+    bench.assert_clean()
+    assert process.returncode == 1
+    assert mentions(errors, "code -9", '"level"')
     assert {row["system"] for row in json.loads(output)["rows"]} == {"zetcd"}
 
 

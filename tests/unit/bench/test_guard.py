@@ -32,10 +32,12 @@ def test_a_directory_that_was_left_is_refused_and_can_be_cleaned(tmp_path: Path)
 
 
 def test_the_users_own_directories_are_no_leftovers(tmp_path: Path) -> None:
-    own = [tmp_path / name for name in ("lost+found", "backup-2027-01-05")]
+    own = [tmp_path / name for name in ("lost+found", "backup-2027-01-05", "etcd-1-1799173800")]
     for each in own:
         each.mkdir()
+    (tmp_path / "lock").write_text("4711")
     assert clean(tmp_path) == []
+    assert (tmp_path / "lock").read_text() == "4711"
     assert all(each.is_dir() for each in own)
 
 

@@ -30,6 +30,8 @@ from zetcd.runtime.processes.process import die_with_parent
 _PREFIX: Final = "zetcd-bench-"
 #: How long a program may take to print its version.
 _VERSION_SECONDS: Final = 20.0
+#: How much of a program is read to recognize a script.
+_HEAD_BYTES: Final = 4096
 
 
 class NotEtcd(Exception):
@@ -121,7 +123,7 @@ def etcd_member(parent: Path, program: Path) -> Iterator[Member]:
         try:
             yield Member("etcd", client_url, log_file, process.poll)
         finally:
-            # The program may be a script that runs etcd as its child.
+            # The program may be a launcher that runs etcd as its child.
             with contextlib.suppress(ProcessLookupError):
                 os.killpg(process.pid, signal.SIGKILL)
             process.wait()
@@ -131,12 +133,13 @@ def find_etcd(name: str) -> Etcd:
     """Look up a program as a shell would, and check that it is etcd.
 
     Raises:
-        NotEtcd: the program is missing, does not run, is not etcd, or is zetcd under etcd's name.
+        NotEtcd: the program is missing, is a script, does not run, is not etcd, or is zetcd under etcd's name.
     """
     if not (path := shutil.which(name)):
         raise NotEtcd(f"no program named {name!r} was found")
     program = Path(path).absolute()
     try:
+        _refuse_script(program)
         output = subprocess.run(  # noqa: S603 - the user's etcd
             [program, "--version"],
             stdin=subprocess.DEVNULL,
@@ -151,3 +154,17 @@ def find_etcd(name: str) -> Etcd:
     if not (found := re.search(r"(?m)^etcd Version: ([\w.+-]+)", output)):
         raise NotEtcd(f"{program} does not report a version of etcd")
     return Etcd(program, found[1])
+
+
+def _refuse_script(program: Path) -> None:
+    """Refuse a script without running it.
+
+    A script can add a configuration file or variables, which would make etcd open a real member's files.
+    """
+    with program.open("rb") as file:
+        head = file.read(_HEAD_BYTES)
+    if not head.startswith(b"#!"):
+        return
+    if re.search(rb"-m zetcd\b|\bzetcd etcd\b", head):
+        raise NotEtcd(f"{program} is zetcd, not etcd")
+    raise NotEtcd(f"{program} is a script, which could give etcd a real member's settings")

@@ -109,11 +109,12 @@ def _judgement(own: Sequence[Row], other: Sequence[Row]) -> str:
         return "etcd fails fewer puts on this disk"
     if not own[-1].puts_per_second and not other[-1].puts_per_second:
         return "Neither system copes with this disk"
-    # A rate that the generator limited is only a lower bound, so it cannot lose.
+    # A rate that the generator limited is only a lower bound, so it can neither lose nor tie.
     slower, faster = sorted((own[-1], other[-1]), key=lambda row: row.puts_per_second)
-    if slower.limited_by_generator:
+    is_close = faster.puts_per_second < _CLEAR_FACTOR * slower.puts_per_second
+    if slower.limited_by_generator or (is_close and faster.limited_by_generator):
         return "The load generator is too slow to tell the two apart on this disk"
-    if faster.puts_per_second < _CLEAR_FACTOR * slower.puts_per_second:
+    if is_close:
         return "etcd is about as good on this disk"
     return "zetcd helps on this disk" if faster is own[-1] else "etcd is better on this disk"
 

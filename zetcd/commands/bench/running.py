@@ -33,7 +33,7 @@ from zetcd.runtime.processes.stop_signals import stop_signals
 
 #: The space that a member needs for its preallocated log files, and for each second of the fastest load.
 _SPACE_MIB, _SPACE_MIB_PER_SECOND = 256, 32
-_HOW_TO_COMPARE: Final = "To compare with etcd, name its program with --etcd."
+_HOW_TO_COMPARE: Final = "To compare with etcd, name etcd's own executable with --etcd."
 
 
 class Plan(NamedTuple):
@@ -73,7 +73,9 @@ def _choose_etcd(name: str | None, notes: list[str]) -> Etcd | None:
         return find_etcd("etcd" if name is None else name)
     except NotEtcd as error:
         if name is not None:
-            raise click.BadParameter(str(error), param_hint="'--etcd'") from error
+            raise click.BadParameter(
+                f"{error}. {_HOW_TO_COMPARE}", param_hint="'--etcd'"
+            ) from error
         notes.append(f"Only zetcd was measured, because {error}. {_HOW_TO_COMPARE}")
         return None
 

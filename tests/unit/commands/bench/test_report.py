@@ -41,6 +41,7 @@ def concluded(*groups, tmpfs=False, load=0.1, seconds=8.0):
         (rows("zetcd", 3000, failed=1), rows("etcd", 1000), "etcd fails fewer"),
         (rows("zetcd", 3000), rows("etcd", 1000, limited=True), "The load generator is too slow"),
         (rows("zetcd", 1000, limited=True), rows("etcd", 3000), "The load generator is too slow"),
+        (rows("zetcd", 1000), rows("etcd", 1200, limited=True), "The load generator is too slow"),
         (rows("zetcd", 0, failed=100), rows("etcd", 0, failed=100), "Neither"),
     ],
 )
