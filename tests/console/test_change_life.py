@@ -339,3 +339,39 @@ def test_a_user_with_one_prefix_is_refused_outside_it_and_keeps_the_text(page, n
     press(page, "Undo")
     expect_notice(page, "Undone")
     assert value_of(root, b"only/inside") is None
+
+
+def test_distant_edits_of_a_large_value_merge(page, node, client):
+    def text(*changed):
+        return "\n".join(f"line {n}: {'new' if n in changed else 'value'}" for n in range(1, 3001))
+
+    client.put(b"life/large", text().encode())
+    box = edit(page, node, "life/large")
+    box.evaluate("(box, text) => { box.value = text; }", "first\n" + text(6, 2991))
+    client.put(b"life/large", text(1501).encode())
+    press(page, "Save")
+    expect(page.get_by_role("alert")).to_contain_text("is now merged")
+    assert box.input_value() == "first\n" + text(6, 1501, 2991)
+
+
+def test_a_rewrite_that_is_too_large_to_compare_is_not_passed_off_as_a_merge(page, node):
+    script = """async () => {
+        const { merge } = await import("./diff.js");
+        const lines = (word) => Array.from({ length: 6000 }, (_, at) => word + at);
+        return merge(lines("old"), lines("new"), lines("old").with(3000, "theirs"));
+    }"""
+    page.goto(url_of(node))
+    assert page.evaluate(script) is None
+
+
+def test_a_refused_deletion_says_what_to_do_next(page, node, client):
+    client.put(b"life/kept", b"old")
+    page.goto(url_of(node, "keys?key=life/kept"))
+    for name in ("Delete", "Allow changes"):
+        press(page, name)
+    client.put(b"life/kept", b"theirs")
+    press(page, "Delete")
+    expect_notice(page, "Nothing was deleted: the key has since been modified")
+    expect_notice(page, "Check that change, and delete it again if you still want to.")
+    page.get_by_role("link", name="Open the key").click()
+    expect(page.locator(".value")).to_have_text("theirs")

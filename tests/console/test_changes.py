@@ -128,7 +128,7 @@ def test_a_write_of_the_same_bytes_is_no_conflict_and_undo_compares_too(page, no
     expect_notice(page, "Saved as revision")
     client.put(b"again", b"3")
     press(page, "Undo")
-    expect_notice(page, "Nothing was saved: the key has since been modified at revision")
+    expect_notice(page, "Nothing was undone: the key has since been modified at revision")
     assert value_of(client, b"again") == b"3"
 
 

@@ -1,7 +1,7 @@
 // Writes or deletes a key, provided that it has not changed since the user viewed it, and offers to undo the change.
 
 import { announce, attempt, call, entryOf, get } from "./api.js";
-import { shortName, toText } from "./bytes.js";
+import { address, shortName, toText } from "./bytes.js";
 import { button, command, confirmed, dialog, fill, h } from "./dom.js";
 import { leaseName, number } from "./format.js";
 import { changeButton, failed, refused, showState, unknown } from "./life.js";
@@ -152,8 +152,14 @@ export async function change(key, seen, value, show, options) {
 async function apply(key, seen, value, options, unanswered = []) {
   if (!(await allowChanges())) return;
   const outcome = await change(key, seen, value, (state) => tell(key, state), { ...options, unanswered });
-  const mayRepeat = outcome.state !== "done" && !("found" in outcome);
-  tell(key, outcome, mayRepeat && changeButton("Try again", () => apply(key, seen, value, options, unanswered)));
+  if (outcome.state === "done") return tell(key, outcome);
+  const verb = options?.isUndo ? "undone" : value === null ? "deleted" : "saved";
+  const text = outcome.text.replace("Nothing was saved", `Nothing was ${verb}`);
+  const again = changeButton("Try again", () => apply(key, seen, value, options, unanswered));
+  if (!("found" in outcome)) return tell(key, { ...outcome, text }, again);
+  const next = verb === "deleted" ? "delete it again" : "put back a value from its history";
+  const link = h("a", { href: address("keys", { key }) }, "Open the key");
+  tell(key, { ...outcome, text: `${text} Check that change, and ${next} if you still want to.` }, link);
 }
 
 export async function deleteKey(key, seen) {

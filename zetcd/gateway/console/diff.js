@@ -3,21 +3,34 @@
 import { h } from "./dom.js";
 import { counted } from "./format.js";
 
-// If there are more line pairs than this to compare, everything between the first and last difference is treated as
-// changed.
-const PAIRS_MAX = 4_000_000;
+// After this many steps, a comparison treats everything between the first and last difference as changed.
+const STEPS_MAX = 8_000_000;
 const CONTEXT = 3;
 const LINES_MAX = 2000;
 
-/** Returns a table of longest common subsequence lengths for every pair of suffixes. */
-function commonLengths(old, fresh) {
-  const rows = Array.from({ length: old.length + 1 }, () => new Uint16Array(fresh.length + 1));
-  for (let i = old.length - 1; i >= 0; i--) {
-    for (let j = fresh.length - 1; j >= 0; j--) {
-      rows[i][j] = old[i] === fresh[j] ? rows[i + 1][j + 1] + 1 : Math.max(rows[i + 1][j], rows[i][j + 1]);
+/**
+ * Returns the fewest removals and insertions that turn `old` into `fresh` (Myers's algorithm), or null if that takes
+ * too long. Each is { i, j, isRemoval }, with the positions in both lists at which it applies.
+ */
+function fewestEdits(old, fresh) {
+  const [n, m] = [old.length, fresh.length];
+  // For each diagonal i - j + m + 1, the path that gets furthest: its position in `old`, and its last edit.
+  const paths = new Array(n + m + 3).fill({ i: -1 });
+  for (let count = 0, steps = 0; steps < STEPS_MAX; count++) {
+    for (let k = Math.max(-count, count - 2 * m); k <= Math.min(count, 2 * n - count); k += 2, steps++) {
+      const isRemoval = paths[k + m].i >= paths[k + m + 2].i;
+      const from = paths[isRemoval ? k + m : k + m + 2];
+      let i = from.i + Number(isRemoval);
+      const last = count ? { i: from.i, j: i - k - Number(!isRemoval), isRemoval, before: from.last } : null;
+      for (; i < n && old[i] === fresh[i - k]; steps++) i++;
+      paths[k + m + 1] = { i, last };
+      if (i < n || i - k < m) continue;
+      const edits = [];
+      for (let edit = last; edit; edit = edit.before) edits.push(edit);
+      return edits.reverse();
     }
   }
-  return rows;
+  return null;
 }
 
 /**
@@ -31,17 +44,13 @@ function hunks(before, after) {
   while (head + tail < shorter && before.at(-1 - tail) === after.at(-1 - tail)) tail++;
   const old = before.slice(head, before.length - tail);
   const fresh = after.slice(head, after.length - tail);
-  if (old.length * fresh.length > PAIRS_MAX) return [{ from: head, to: head + old.length, lines: fresh }];
-  const lengths = commonLengths(old, fresh);
+  const edits = fewestEdits(old, fresh);
+  if (!edits) return [{ from: head, to: head + old.length, lines: fresh, isRough: true }];
   const found = [];
-  for (let i = 0, j = 0, open = null; i < old.length || j < fresh.length;) {
-    if (old[i] === fresh[j]) {
-      [i, j, open] = [i + 1, j + 1, null];
-      continue;
-    }
-    if (!open) found.push((open = { from: head + i, to: head + i, lines: [] }));
-    if (j === fresh.length || (i < old.length && lengths[i + 1][j] >= lengths[i][j + 1])) open.to = head + ++i;
-    else open.lines.push(fresh[j++]);
+  for (const { i, j, isRemoval } of edits) {
+    if (found.at(-1)?.to !== head + i) found.push({ from: head + i, to: head + i, lines: [] });
+    if (isRemoval) found.at(-1).to++;
+    else found.at(-1).lines.push(fresh[j]);
   }
   return found;
 }
@@ -53,7 +62,7 @@ const grows = ({ from, to, lines }) => lines.length > to - from;
 function editsOf(base, side, isMine) {
   const split = ({ from, lines }) => lines.map((line, at) => ({ from: from + at, to: from + at + 1, lines: [line] }));
   return hunks(base, side)
-    .flatMap((hunk) => (hunk.lines.length === hunk.to - hunk.from ? split(hunk) : hunk))
+    .flatMap((hunk) => (!hunk.isRough && hunk.lines.length === hunk.to - hunk.from ? split(hunk) : hunk))
     .filter(({ from, to, lines }) => !isSame(lines, base.slice(from, to)))
     .map((hunk) => ({ ...hunk, isMine }));
 }
@@ -82,7 +91,8 @@ function edited(base, { from, to, edits }, isMine) {
 /**
  * Performs a three-way merge. Where both sides changed the same lines, `mine` in the result keeps my lines, `theirs`
  * keeps theirs, and `clashes` has the line number in `mine`. The result's `base` is the base for the next merge. It
- * keeps the old lines of each clash, so that the next merge finds that clash again.
+ * keeps the old lines of each clash, so that the next merge finds that clash again. Returns null if a side changed
+ * too many lines to tell which.
  */
 export function merge(base, mine, theirs) {
   const merged = { base: [], mine: [], theirs: [], clashes: [] };
@@ -91,6 +101,7 @@ export function merge(base, mine, theirs) {
   const addToAll = (lines) => add({ base: lines, mine: lines, theirs: lines });
   let at = 0;
   for (const group of overlapping([...editsOf(base, mine, true), ...editsOf(base, theirs, false)])) {
+    if (group.edits.length > 1 && group.edits.some((edit) => edit.isRough)) return null;
     addToAll(base.slice(at, group.from));
     at = group.to;
     const [old, my, their] = [base.slice(group.from, at), edited(base, group, true), edited(base, group, false)];

@@ -217,8 +217,8 @@ export class Editor {
   /** Merges the entry into the box, keeping the `winner`'s lines at each clash. Returns the clashes, or null. */
   #merge(found, winner) {
     const theirs = found && this.box && !this.#file && editable(found.value);
-    if (!theirs) return null;
-    const merged = merge(this.#base, this.box.value.split("\n"), theirs.lines);
+    const merged = theirs && merge(this.#base, this.box.value.split("\n"), theirs.lines);
+    if (!merged) return null;
     const clashes = winner === "mine" ? merged.clashes : [];
     this.box.value = merged[winner].join("\n");
     if (theirs.lines.length > 1) this.newline = theirs.newline;
