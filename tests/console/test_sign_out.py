@@ -95,17 +95,17 @@ def test_signing_out_reaches_every_tab_even_one_that_was_elsewhere(page, node, r
     expect_nothing_in(page, watch, away)
 
 
-def test_an_unsaved_edit_does_not_keep_a_tab_signed_in(page, node, user):
+def test_signing_out_hides_an_unsaved_edit_without_asking_until_its_user_is_back(page, node, user):
     open_key(page, node, user)
-    editing = copy_of(page, page.url)
+    other = copy_of(page, page.url)
     for name in ("Edit", "Allow changes"):
-        press(editing, name)
-    editing.get_by_role("textbox", name="Value").fill("draft")
-    # Answer "Stay" when the browser asks whether to leave the page.
-    editing.on("dialog", lambda dialog: dialog.dismiss())
-    with editing.expect_event("dialog"):
-        press(page, "Sign out")
-    expect_nothing_in(editing)
+        press(page, name)
+    page.get_by_role("textbox", name="Value").fill("draft")
+    press(other, "Sign out")
+    expect_nothing_in(page, other)
+    page.locator("main").get_by_role("button", name="Sign in").click()
+    sign_in(page, user, "pw")
+    expect(page.get_by_role("textbox", name="Value")).to_have_value("draft")
 
 
 def test_a_watch_resumes_after_its_user_signs_in_again(page, node, root, user):

@@ -103,9 +103,9 @@ export function signOut() {
 function followSignOut() {
   if (!session.user || mark() === (sessionStorage.getItem("mark") ?? "")) return;
   session.user = "";
-  // Lock the tab first, because the user can refuse the reload if an edit is unsaved.
   expire();
-  location.reload();
+  // A tab that would lose an edit stays locked instead, and shows the edit again only to the same user.
+  if (dispatchEvent(new Event("beforeunload", { cancelable: true }))) location.reload();
 }
 
 for (const type of ["storage", "pageshow", "visibilitychange"]) addEventListener(type, followSignOut);
@@ -143,6 +143,7 @@ function signInForm(close) {
     owner = session.user;
     await loadPermissions();
     close(true);
+    announce("session");
     announce("signed-in");
   }
   return form(
