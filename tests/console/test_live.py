@@ -10,7 +10,7 @@ import re
 import pytest
 from playwright.sync_api import expect
 
-from tests.console.browser import press, url_of
+from tests.console.browser import edit, expect_notice, press, url_of
 from tests.console.clients import put_all, zetcdctl
 from tests.console.timing import skip_time, wait_for_update
 from tests.integration.cluster import Cluster
@@ -219,3 +219,55 @@ def test_a_lease_is_found_by_the_id_that_zetcdctl_prints(page, node, client):
             press(page, "Find")
             expect(result).to_be_visible()
         client.lease_revoke(lease)
+
+
+def test_the_oldest_watches_leave_connections_for_a_save(page, node, client):
+    tabs = [page.context.new_page() for _ in range(6)]
+    for tab in tabs:
+        watch(tab, node, "prefix=crowd/")
+    for tab in tabs[:2]:
+        expect(tab.get_by_text("only 4 watches at a time")).to_be_visible()
+    client.put(b"crowd/a", b"old")
+    edit(page, node, "crowd/a").fill("new")
+    press(page, "Save")
+    expect_notice(page, "Saved")
+    expect(tabs[2].locator("summary")).to_have_count(2)
+    press(tabs[0], "Resume")
+    expect(tabs[0].locator("summary")).to_have_count(2)
+    expect(tabs[2].get_by_text("only 4 watches at a time")).to_be_visible()
+
+
+@pytest.mark.usefixtures("quick_polls")
+def test_keys_says_when_its_key_has_changed_and_reads_both_sides_again(page, node, client):
+    client.put(b"aging/a", b"one")
+    page.goto(url_of(node, "keys?in=aging/&key=aging/a"))
+    value, warning, names = (page.locator(each) for each in (".value", ".outdated", "a.leaf"))
+    expect(page.locator(".age")).to_contain_text(["as of", "as of"])
+    client.put(b"aging/b", b"other")
+    client.put(b"aging/a", b"two")
+    expect(warning).to_contain_text("this key has been changed")
+    expect(value).to_have_text("one")
+    page.locator(".right").get_by_role("button", name="Refresh").click()
+    expect(value).to_have_text("two")
+    expect(names).to_have_text(["a", "b"])
+    expect(warning).to_be_empty()
+    client.put(b"aging/c")
+    names.nth(1).click()
+    expect(names).to_have_text(["a", "b", "c"])
+    expect(names.nth(1)).to_be_focused()
+    expect(value).to_have_text("other")
+    client.delete(b"aging/b")
+    expect(warning).to_contain_text("this key has been deleted")
+    names.nth(1).click()
+    expect(page.get_by_text("This key does not exist.")).to_be_visible()
+    expect(names).to_have_text(["a", "c"])
+
+
+def test_refreshing_keys_leaves_an_edit_alone(page, node, client):
+    client.put(b"drafted/a", b"old")
+    box = edit(page, node, "drafted/a")
+    box.fill("draft")
+    client.delete(b"drafted/a")
+    press(page, "Refresh")
+    expect(page.get_by_text("This key does not exist.")).to_be_visible()
+    expect(box).to_have_value("draft")

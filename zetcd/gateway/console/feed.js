@@ -17,6 +17,12 @@ const SILENCE_MS = 15_000;
 // By default, a restore adds at least this much to the revision.
 const RESTORE_JUMP = 1e9;
 const INVALID_ARGUMENT = 3;
+// All tabs share six HTTP/1.1 connections to an address, and each stream holds one. The oldest streams give way.
+export const STREAMS_MAX = 4;
+
+// Each tab tells the others when its stream opens or closes.
+const tabs = new BroadcastChannel("streams");
+const tab = Math.random();
 
 /** Yields the stream's responses, and calls `heard` whenever any bytes arrive. */
 async function* responses(request, signal, heard) {
@@ -58,6 +64,8 @@ export class Feed {
   #skipsToNow = false;
   #running = null;
   #stream = null;
+  /** The tabs whose streams are newer than this feed's. */
+  #newer = new Set();
   #silenceMs = SILENCE_MS;
 
   /** `view` is a `Watch`, which is told about everything that happens. */
@@ -80,6 +88,12 @@ export class Feed {
     const leave = () => this.#isUnwanted() && this.#close();
     document.addEventListener("visibilitychange", leave, { signal });
     listen("session", leave, signal);
+    tabs.addEventListener("message", ({ data }) => this.#noteStream(data), { signal });
+  }
+
+  #noteStream({ tab: other, isOpen }) {
+    this.#newer[isOpen ? "add" : "delete"](other);
+    if (this.#stream && this.#newer.size >= STREAMS_MAX) this.view.crowdedOut();
   }
 
   stop() {
@@ -97,6 +111,7 @@ export class Feed {
   }
 
   #close() {
+    tabs.postMessage({ tab, isOpen: false });
     this.#stream?.controller.abort();
     this.#stream = null;
     session.isWatching = false;
@@ -191,6 +206,8 @@ export class Feed {
   }
 
   #open() {
+    this.#newer.clear();
+    tabs.postMessage({ tab, isOpen: true });
     const stream = (this.#stream = { controller: new AbortController(), heardAt: Date.now(), repeated: this.#taken });
     this.#read(stream).catch((error) => stream === this.#stream && this.#fail(error));
   }

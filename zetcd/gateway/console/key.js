@@ -144,13 +144,14 @@ export const editorView = ({ key, seen, element }) => [key ? heading(key, seen, 
 
 /**
  * Renders a key as of the given revision. Revision 0 means the current revision. If the key is being edited, the
- * editor takes the place of its name and value.
+ * editor takes the place of its name and value. Passes the entry to `noteEntry`.
  */
-export async function keyView(key, revision, signal) {
+export async function keyView(key, revision, signal, noteEntry) {
   const [entry, history] = await Promise.all([
     get(key, revision, signal),
     readHistory(key, revision && revision + 1, signal),
   ]);
+  noteEntry(entry);
   const editor = !revision && editors.get(key);
   const facts = h("p.soft", summary(key, entry, revision));
   const gone = history.compacted ? ` History before revision ${number(history.compacted)} has been compacted.` : "";

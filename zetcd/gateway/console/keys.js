@@ -1,14 +1,15 @@
 // The Keys page, which lists one level of the key hierarchy on the left and shows the selected key on the right.
 
-import { listen, read } from "./api.js";
+import { attempt, entryOf, listen, read } from "./api.js";
 import { askPast, pastBanner } from "./asof.js";
 import { address, fromBase64, nameOf, parseName, shortName } from "./bytes.js";
 import { Region, button, command, fill, form, h, input, offerFocus, reveal } from "./dom.js";
 import { editors } from "./editor.js";
 import { counted } from "./format.js";
 import { editorView, keyView, openEditor } from "./key.js";
+import { Snapshot, repeat } from "./live.js";
 import { askSearch, dropBeginning, searchView } from "./search.js";
-import { explainer, mayWrite, session } from "./session.js";
+import { explainer, isIdle, isLocked, mayWrite, session } from "./session.js";
 
 const PAGE_NAMES = 100;
 const NAMES_MAX = 2000;
@@ -130,25 +131,35 @@ class KeysPage {
   crumbs = h("nav.crumbs", { "aria-label": "Prefix" });
   tools = h("div.row");
   search = input({ type: "search", placeholder: "Begins with…", "aria-label": "Begins with", class: "mono" });
-  list = new Region(h("div.listing"), explainer("The list"));
   /** Holds the editor, apart from `detail`, so that no read can hide or disturb what the user has typed. */
   editing = h("div.stack");
   editor = null;
-  detail = new Region(h("div.stack"), explainer("The key"));
+  /** The key whose current value is shown, as { key, revision }, or null. */
+  #shown = null;
   back = h("a.back", "← Back to the list");
 
   constructor(left) {
+    this.list = new Snapshot("", explainer("The list"), () => this.#reload(), left);
+    this.detail = new Snapshot("", explainer("The key"), () => this.#reload(), left);
+    this.list.element.className = "listing";
+    // A link to the current address causes no navigation.
+    this.list.element.onclick = ({ target }) => {
+      if (target.closest("a")?.href === location.href) this.#reload();
+    };
+    repeat(() => this.#checkKey(left), left);
     let timer;
     this.search.oninput = () => {
       clearTimeout(timer);
       timer = setTimeout(() => left.aborted || this.#typed(), TYPING_MS);
     };
     const search = form("form", () => this.list.element.querySelector("a")?.focus(), this.search);
-    const names = h("div.stack.left", this.crumbs, search, this.tools, this.list.element);
-    this.columns = h("div.keys", names, h("div.right", this.back, this.editing, this.detail.element));
+    const top = (first, view) => h("div.row.between.dated", first, view.tools);
+    const names = h("div.stack.left", top(this.crumbs, this.list), search, this.tools, this.list.element);
+    const key = [top(this.back, this.detail), this.detail.freshness.warning, this.editing, this.detail.element];
+    this.columns = h("div.keys", names, h("div.right", key));
     this.element = h("div", h("h1.unseen", "Keys"), this.past, this.columns);
     const on = (type, then) => listen(type, then, left);
-    on("changed", () => [this.#loadList(null, this.list.element.querySelectorAll("li").length), this.#loadDetail()]);
+    on("changed", () => this.#reload());
     on("opened", (editor) => {
       if (editor.key || this.place.isNew) this.#loadDetail();
       else location.hash = this.place.link({ key: this.place.key, new: 1 });
@@ -160,7 +171,40 @@ class KeysPage {
       else fill(this.tools, tools(this.place, this.search));
     });
     on("session", () => this.place && fill(this.tools, tools(this.place, this.search)));
-    left.onabort = () => [this.list.stop(), this.detail.stop()];
+  }
+
+  #reload() {
+    this.#reloadList();
+    this.#loadDetail();
+  }
+
+  /** Reads the list again, and keeps its length, its scroll position and the focus. */
+  async #reloadList() {
+    const { element } = this.list;
+    const focused = document.activeElement;
+    await this.#loadList(null, element.querySelectorAll("li").length);
+    if (focused.isConnected || document.activeElement !== document.body) return;
+    [...element.querySelectorAll("a")]
+      .find((each) => each.getAttribute("href") === focused.getAttribute("href"))
+      ?.focus({ preventScroll: true });
+  }
+
+  /** Says when the key on the screen has changed. It is not replaced unasked, because the user may be reading it. */
+  async #checkKey(signal) {
+    const shown = this.#shown;
+    if (!shown || isLocked() || isIdle()) return;
+    const problem = await attempt("kv/range", { key: btoa(shown.key), keys_only: true }, { signal, needsLeader: true })
+      .then(entryOf)
+      .then(
+        (now) =>
+          now?.revision !== shown.revision && {
+            message: `this key has been ${now ? "changed" : "deleted"}. Click Refresh`,
+          },
+      )
+      .catch((error) => error);
+    if (shown !== this.#shown) return;
+    if (problem) this.detail.freshness.fail(problem);
+    else this.detail.freshness.confirm();
   }
 
   show(parameters) {
@@ -173,10 +217,11 @@ class KeysPage {
       this.typedLevel = null;
       fill(this.crumbs, crumbs(place));
       this.#loadList(focused).then(() => this.#revealListed(this.place.key));
-    }
+    } else if (!place.isSearch && !place.revision) this.#reloadList();
     fill(this.past, place.revision > 0 && pastBanner(place, parameters));
     fill(this.tools, tools(place, this.search));
     this.search.hidden = place.isSearch;
+    this.list.tools.hidden = place.revision > 0;
     this.back.href = place.link();
     this.#markChosen();
     const loaded = this.#loadDetail();
@@ -246,9 +291,16 @@ class KeysPage {
       editor?.focus();
       reveal(this.editing.firstElementChild, this.editing);
     }
+    this.detail.tools.hidden = !key || revision > 0 || Boolean(editor);
+    this.detail.freshness.hold();
+    this.#shown = null;
     return this.detail.load(async (signal) => {
+      const note = (entry) =>
+        signal.aborted || revision || editor || (this.#shown = { key, revision: entry?.revision });
       if (editor && !editor.key) return null;
-      return key ? keyView(key, revision, signal) : h("p.empty", "Choose a key to see its value and its history.");
+      return key
+        ? keyView(key, revision, signal, note)
+        : h("p.empty", "Choose a key to see its value and its history.");
     });
   }
 }

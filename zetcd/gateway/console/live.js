@@ -84,20 +84,20 @@ export class Freshness {
   }
 }
 
-/** A page that is read once, and again on request. Its heading has the time of the data that is on the screen. */
+/** A view that is read once, and again on request. Its `tools` have the time of the data that is on the screen. */
 export class Snapshot extends Region {
-  #freshness = new Freshness(() => {});
+  freshness = new Freshness(() => {});
 
   constructor(title, explain, refresh, left) {
     super(h("div.stack"), explain);
-    const tools = h("div.row", this.#freshness.age, button("Refresh", refresh));
-    this.heading = h("div.row.between", h("h1", title), tools);
+    this.tools = h("div.row", this.freshness.age, button("Refresh", refresh));
+    this.heading = title && h("div.row.between", h("h1", title), this.tools);
     left.addEventListener("abort", () => this.stop());
   }
 
   /** Shows something other than data, such as progress. */
   replace(...content) {
-    this.#freshness.clear();
+    this.freshness.clear();
     fill(this.element, content);
   }
 
@@ -111,11 +111,11 @@ export class Snapshot extends Region {
       try {
         const content = await read(signal);
         if (signal.aborted) return null;
-        this.#freshness.confirm();
-        this.#freshness.hold();
+        this.freshness.confirm();
+        this.freshness.hold();
         return content;
       } catch (error) {
-        if (!signal.aborted) this.#freshness.clear();
+        if (!signal.aborted) this.freshness.clear();
         throw error;
       }
     });

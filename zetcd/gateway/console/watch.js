@@ -3,7 +3,7 @@
 import { listen } from "./api.js";
 import { address, nameOf, parseName, shortName } from "./bytes.js";
 import { Region, button, field, fill, form, h, input, keyName, patch } from "./dom.js";
-import { Feed } from "./feed.js";
+import { Feed, STREAMS_MAX } from "./feed.js";
 import { counted, number, size } from "./format.js";
 import { differences, entriesAround } from "./key.js";
 import { Freshness } from "./live.js";
@@ -111,6 +111,10 @@ class Watch {
         button("Pause", () => this.#pause()),
       ),
     );
+  }
+
+  crowdedOut() {
+    this.#pause(`Paused, because the browser has connections for only ${STREAMS_MAX} watches at a time.`);
   }
 
   refused(error) {
