@@ -158,6 +158,13 @@ def test_a_disk_with_a_running_member_is_refused(bench, tmp_path, monkeypatch):
     assert any(f"zetcd (process {pid})" in errors for pid in pids)
 
 
+def test_a_path_that_is_not_utf8_is_refused(bench, tmp_path):
+    directory = tmp_path / os.fsdecode(b"\xff")
+    directory.mkdir()
+    code, _, errors = bench.run(str(directory), *QUICK)
+    assert (code, "not valid UTF-8" in errors) == (1, True)
+
+
 def test_a_running_etcd_is_found_on_its_disk(etcd, tmp_path):
     with etcd_member(tmp_path, Path(etcd)):
         (pid,) = [

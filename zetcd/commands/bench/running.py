@@ -81,6 +81,10 @@ def _choose_etcd(name: str | None, notes: list[str]) -> Etcd | None:
 
 
 def _check_disk(plan: Plan) -> None:
+    if (shown := click.format_filename(plan.directory)) != str(plan.directory):
+        raise click.ClickException(
+            f"the path {shown} is not valid UTF-8, which a member requires; choose another directory on that disk"
+        )
     free = shutil.disk_usage(plan.directory).free // MIB
     needed = round(_SPACE_MIB + _SPACE_MIB_PER_SECOND * plan.seconds)
     if free < needed:
@@ -99,7 +103,7 @@ def _check_disk(plan: Plan) -> None:
 def _measure(plan: Plan, etcd: Etcd | None, meter: Meter, notes: list[str]) -> Report:
     meter.announce("measuring fsync")
     report = Report(
-        click.format_filename(plan.directory),
+        str(plan.directory),
         tmpfs=is_tmpfs(plan.directory),
         fsync_ms=round(1000 * median_sync_seconds(plan.directory), 3),
         load_per_core=round(os.getloadavg()[0] / (os.cpu_count() or 1), 2),
