@@ -8,6 +8,7 @@ See "Batching" in docs/internals/slow-disks.md.
 
 from __future__ import annotations
 
+import math
 from collections import deque
 from collections.abc import Iterable
 from dataclasses import dataclass
@@ -102,8 +103,8 @@ class _Clients:
             self._long_miss_ratio = (self._long_miss_ratio + miss_ratio) / 2
             if self.credit == _CREDIT_MAX:
                 self._failed_trials = 0
-        elif size > 2 * self._bytes_per_second * seconds + 8 * min(last.entry_sizes):
-            # The load has doubled, by more than a few writes, so there are new clients.
+        elif size > 2 * (self._bytes_per_second * seconds + math.hypot(*last.entry_sizes)):
+            # The load has doubled, by more than a few large writes explain, so there are new clients.
             self._start_trial()
         elif self._is_trial_due(last):
             self._failed_trials = min(self._failed_trials + 1, len(_TRIAL_DISTANCES) - 1)
@@ -137,9 +138,10 @@ class CommitDelay:
         self._syncs_since_overlap = SYNCS_COUNT
         self._state = HardState(0, 0, 0)
         self._clients = _Clients()
-        #: The last index, the size and the end of the most recent batch.
+        #: The last index, the size, the number of entries and the end of the most recent batch.
         self._synced_index: Index = 0
         self._synced_bytes = 0
+        self._synced_entries = 0
         self._synced_at = 0.0
         #: The limit of the current delay, and how much the clients have written during it.
         self._limit_seconds = 0.0
@@ -163,6 +165,7 @@ class CommitDelay:
                 if entry.index > self._state.commit + 1:
                     self._syncs_since_overlap = 0
         self._synced_bytes = sum(sizes)
+        self._synced_entries = len(sizes)
         if was_applicable and self._synced_bytes:
             pause = max(now - seconds - self._synced_at, 0.0)
             self._clients.record(
@@ -177,9 +180,12 @@ class CommitDelay:
     def _is_applicable(self) -> bool:
         return min(self._seconds) >= _SLOW_SECONDS and self._syncs_since_overlap < SYNCS_COUNT
 
+    def _short_seconds(self) -> float:
+        return min(_SHORT_SHARE * self._seconds[-1], _SHORT_SECONDS_MAX)
+
     def _choose_limit(self) -> float:
-        short = min(_SHORT_SHARE * self._seconds[-1], _SHORT_SECONDS_MAX)
-        if self._clients.credit:
+        short = self._short_seconds()
+        if self._clients.credit and self._synced_entries >= _GOOD_ENTRIES_MIN:
             return max(short, min(_LONG_SHARE * min(self._seconds), _LONG_SECONDS_MAX))
         return 0.0 if self._clients.are_independent else short
 
@@ -192,6 +198,7 @@ class CommitDelay:
         state = self._state
         total = 0
         returned = 0
+        returned_entries = 0
         for request in pending:
             if isinstance(request, LogRead) or request.snapshot is not None:
                 return False
@@ -200,6 +207,7 @@ class CommitDelay:
             total += size
             if state.commit >= self._synced_index:
                 returned += size
+                returned_entries += len(request.entries)
         if state.term != self._state.term or state.vote != self._state.vote:
             return False
         expected = self._synced_bytes * (1.0 if self._clients.credit else _RETURNED_SHARE)
@@ -207,10 +215,15 @@ class CommitDelay:
             return False
         if self._clients.credit and returned > self._returned_bytes:
             self._returned_bytes = returned
-            # The fewer clients are missing, the shorter is the gap that ends the delay.
-            gap = max(
-                self._limit_seconds * (1 - returned / expected),
-                _GAP_SHARE * (now - self._synced_at),
-            )
-            self.until = min(now + gap, self._synced_at + self._limit_seconds)
+            self._move_end(returned / expected, returned_entries, now)
         return True
+
+    def _move_end(self, returned_share: float, returned_entries: int, now: float) -> None:
+        """Decide when the long delay ends if no further client returns."""
+        elapsed = now - self._synced_at
+        # The fewer clients are missing, the shorter is the gap that ends the delay.
+        gap = max(self._limit_seconds * (1 - returned_share), _GAP_SHARE * elapsed)
+        if 2 * returned_entries >= self._synced_entries:
+            # Bytes are also missing if the same clients write smaller values, so their pace limits the gap.
+            gap = min(gap, max(elapsed, self._short_seconds() - elapsed))
+        self.until = min(now + gap, self._synced_at + self._limit_seconds)

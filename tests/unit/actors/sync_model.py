@@ -34,6 +34,8 @@ class Load:
     rate_until: float = float("inf")
     #: The smallest and the largest put.
     put_bytes: tuple[int, int] = (298, 302)
+    #: The share of puts that are 20 times as large, like pods among leases.
+    large_share: float = 0.0
     #: Puts count if they are answered between these times.
     measured: tuple[float, float] = (2.0, 30.0)
 
@@ -139,6 +141,8 @@ class Model:
         self.uncommitted.append(puts)
         index = self.commit + len(self.uncommitted)
         size = 40 + sum(self.random.randint(*self.load.put_bytes) for _ in puts)
+        if share := self.load.large_share:
+            size += sum(19 * self.load.put_bytes[0] for _ in puts if self.random.random() < share)
         entry = LogEntry(EntryType.NORMAL, 1, index, bytes(size))
         append = StorageAppend((entry,), HardState(1, 1, self.commit))
         leader, *followers = self.members

@@ -13,6 +13,7 @@ def append(index, commit):
 
 LONE = [append(6, 5)]
 CONCURRENT = [append(6, 5), append(7, 5)]
+MANY = [append(index, 4) for index in (5, 6, 7)]
 #: The other members have committed the first entry before this member could sync it.
 LONE_AND_LAGGING = [append(6, 5), append(7, 6)]
 
@@ -37,7 +38,11 @@ def delay_after(syncs):
     ],
 )
 def test_the_delay_is_limited_by_several_slow_syncs(durations, expected):
-    assert delay_after((CONCURRENT, each) for each in durations) == pytest.approx(expected)
+    assert delay_after((MANY, each) for each in durations) == pytest.approx(expected)
+
+
+def test_a_write_beside_a_lone_client_gets_only_the_short_delay():
+    assert delay_after([(CONCURRENT, 0.1)] * SYNCS_COUNT) == pytest.approx(0.02)
 
 
 @pytest.mark.parametrize("batch", [LONE, LONE_AND_LAGGING])
@@ -64,10 +69,10 @@ def test_the_delay_goes_on_only_while_clients_keep_returning():
     for _ in range(SYNCS_COUNT):
         delay.record_sync([append(index, 0) for index in range(1, 11)], 0.1, 0.0)
     returned = [append(index, 10) for index in range(11, 20)]
-    assert delay.can_wait(returned[:5], 0.01)
-    assert delay.until == pytest.approx(0.05)
-    assert delay.can_wait(returned[:5], 0.02)
-    assert delay.until == pytest.approx(0.05)
+    assert delay.can_wait(returned[:4], 0.01)
+    assert delay.until == pytest.approx(0.058)
+    assert delay.can_wait(returned[:4], 0.02)
+    assert delay.until == pytest.approx(0.058)
     assert delay.can_wait(returned[:8], 0.045)
     assert delay.until == pytest.approx(0.061)
     assert delay.can_wait(returned, 0.06)
@@ -76,7 +81,7 @@ def test_the_delay_goes_on_only_while_clients_keep_returning():
 
 def test_independent_writes_end_the_delay():
     """All of these writes were proposed before the previous batch was committed."""
-    syncs = [([append(2 * n, 0), append(2 * n + 1, 0)], 0.1) for n in range(1, 31)]
+    syncs = [([append(3 * n + each, 0) for each in range(3)], 0.1) for n in range(1, 31)]
     assert delay_after(syncs[:5]) == pytest.approx(0.08)
     assert delay_after(syncs[:10]) == pytest.approx(0.02)
     assert delay_after(syncs) == 0

@@ -55,6 +55,13 @@ def test_waiting_clients_lose_no_throughput(compare, sync, returns):
     assert ours.puts > 0.97 * fixed.puts
 
 
+@pytest.mark.parametrize("load", [{"waiting": 10}, {"rate": 35}], ids=["waiting", "independent"])
+def test_puts_of_different_sizes_are_not_taken_for_missing_or_new_clients(compare, load):
+    ours, fixed = compare(large_share=0.1, returns=(0.002, 0.005), measured=(5, 90), **load)
+    assert ours.puts > 0.97 * fixed.puts
+    assert ours.percentile(99) < 1.1 * fixed.percentile(99)
+
+
 def test_independent_clients_are_not_delayed(compare):
     ours, fixed = compare(rate=200, measured=(2, 90))
     assert ours.percentile(50) < 0.97 * fixed.percentile(50)

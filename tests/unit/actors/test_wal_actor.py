@@ -490,8 +490,8 @@ def delaying() -> Node:
 def test_a_write_that_arrives_just_after_a_slow_sync_joins_the_next_one(delaying: Node) -> None:
     delaying.clock.advance(0.01)
     assert delaying.send(append(7)) == []
-    assert delaying.actor.wait_seconds(delaying.clock.now()) == pytest.approx(0.07)
-    delaying.clock.advance(0.0701)
+    assert delaying.actor.wait_seconds(delaying.clock.now()) == pytest.approx(0.01)
+    delaying.clock.advance(0.0101)
     assert [each.entries_count for each in delaying.turn()] == [2]
 
 
