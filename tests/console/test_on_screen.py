@@ -98,3 +98,14 @@ def test_a_members_processes(page, node):
     page.goto(url_of(node))
     press(page, "node0")
     expect_on_screen(page.get_by_text("Processes of node0"))
+
+
+def test_a_watched_change_at_the_bottom(page, node, client, screen):
+    prefix = f"low{screen['width']}/"
+    page.goto(url_of(node, f"watch?prefix={prefix}"))
+    expect(page.locator(".age")).to_contain_text("as of")
+    put_all(client, [b"%s%02d" % (prefix.encode(), number) for number in range(60)])
+    lines = page.locator("li details")
+    expect(lines).to_have_count(60)
+    lines.last.locator("summary").click()
+    expect_on_screen(lines.last.get_by_role("link", name="Open the key"))

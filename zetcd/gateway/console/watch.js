@@ -2,7 +2,7 @@
 
 import { listen } from "./api.js";
 import { address, nameOf, parseName, shortName } from "./bytes.js";
-import { Region, button, field, fill, form, h, input, keyName, patch } from "./dom.js";
+import { Region, button, field, fill, form, h, input, keyName, patch, reveal } from "./dom.js";
 import { Feed, STREAMS_MAX } from "./feed.js";
 import { counted, number, size } from "./format.js";
 import { differences, entriesAround } from "./key.js";
@@ -32,7 +32,7 @@ function lineView(change) {
     " ",
     h("span.small.soft", version > 0 && size(bytes)),
   );
-  const ontoggle = ({ target }) => target.open && body.load(read);
+  const ontoggle = ({ target }) => target.open && body.load(read).then(() => reveal(summary, body.element));
   return h("li", h("details", { ontoggle }, summary, body.element));
 }
 
