@@ -87,6 +87,31 @@ def test_each_mistake_in_one_file_is_named_until_the_cluster_starts(nodes):
     wait_until(lambda: "initial-settings-differ" not in codes_at(first), "the finding ends")
 
 
+def test_a_member_that_listens_on_the_wrong_port_is_not_told_to_move_its_data(nodes):
+    first, second, third = nodes
+    for node in nodes:
+        node.write_config(listing(*nodes))
+    listener = f'listen-peer-urls = ["{third.peer_url}"]'
+    wrong = (
+        f'listen-peer-urls = ["tcp://127.0.0.1:{free_ports(1)[0]}"]\n'
+        f'initial-advertise-peer-urls = ["{third.peer_url}"]'
+    )
+    third.config_path.write_text(third.config_path.read_text().replace(listener, wrong))
+    for node in nodes:
+        node.start()
+
+    def explained():
+        status = first.status()
+        verdict = status and status.verdict
+        return verdict and any("other direction" in e.text for e in verdict.findings) and verdict
+
+    verdict = wait_until(explained, "m1 reports the one-way connection")
+    assert "can reach 2 of 3" in verdict.summary
+    assert any("listen-peer-urls on m3" in e.text for each in verdict.findings for e in each.steps)
+    assert "127.0.0.1" not in msgspec.json.encode(without_addresses(verdict)).decode()
+    assert "member-not-founding" not in first.log() + second.log()
+
+
 def test_a_member_whose_file_lacks_the_list_is_offered_a_common_start(nodes):
     first, second, _ = nodes
     first.write_config(listing(first, second))

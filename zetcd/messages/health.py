@@ -311,6 +311,10 @@ class MemberReport(Message, frozen=True):
     configured_urls: tuple[str, ...] = ()
     #: The nodes of other clusters that contact this member, or that run at the URL of a member that it waits for.
     other_clusters: tuple[OtherCluster, ...] = ()
+    #: Whether the member's log lacks even the initial member list, so that it must be sent a log by a leader.
+    has_empty_log: bool = False
+    #: The peers whose messages arrive, but to which this member cannot connect.
+    one_way: tuple[NodeID, ...] = ()
 
 
 class ClusterView(Message, frozen=True, tag=254):

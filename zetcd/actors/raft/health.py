@@ -278,6 +278,8 @@ class HealthExchange:
             moved=tuple(each for each in self._peers.table.moved().items() if each[0] in heard),
             configured_urls=self._peers.moved().get(self._node_id, ()),
             other_clusters=self._peers.other_clusters(now),
+            has_empty_log=not status.last_index,
+            one_way=self._peer_log.one_way(),
         )
 
     def _is_leaderless(self, follower: NodeID, now: float) -> bool:

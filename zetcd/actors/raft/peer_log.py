@@ -73,6 +73,10 @@ class PeerLog:
                     "the peer's URLs and any firewall rules",
                 )
 
+    def one_way(self) -> tuple[NodeID, ...]:
+        """Return the peers that `check_connections` has warned about, and that are still not connected."""
+        return tuple(each for each, at in self._warn_at.items() if at == math.inf)
+
     def check_clocks(self, distances: Iterable[Distance]) -> None:
         """Log a peer's clock skew once. It is logged again only if the clock recovers and then drifts again."""
         before, self._skewed = self._skewed, set()

@@ -213,7 +213,7 @@ def _failing_summary(roster: Roster, writes: Writes) -> str:
         return _refused_summary(roster)
     if has_no_store(roster):
         return f"Writes through {name} are stopped. It cannot reach any member that has an intact store."
-    answering = sum(each.answers for each in roster.voters)
+    answering = sum(each.answers for each in roster.voters) - len(roster.one_way)
     reach = f"can reach {answering} of {pluralize(voters, 'voting member', 'voting members')}"
     if roster.voting_count < answering:
         reach += f", of which {roster.voting_count} can vote"

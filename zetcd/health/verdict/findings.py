@@ -181,6 +181,17 @@ def _no_quorum(roster: Roster) -> Finding:
             )
         )
         steps.append(address_step())
+    if roster.one_way:
+        texts.append(
+            f"{printable(roster.own.name)} receives messages from {format_locations(roster.one_way)}, but cannot "
+            "connect in the other direction."
+        )
+        steps.append(
+            Step(
+                f"Check that listen-peer-urls on {join_names(roster.one_way)} matches the advertised peer URL, and "
+                "that no firewall blocks it."
+            )
+        )
     if recovering:
         texts.append(
             f"These members cannot vote yet, because their logs are new or outdated: {join_names(recovering)}."

@@ -221,7 +221,7 @@ def _not_founding(view: ClusterView) -> Iterator[Finding]:
     ):
         return
     for member in view.members:
-        if not reports[member.id].applied and member.id != view.own.id:
+        if reports[member.id].has_empty_log and member.id != view.own.id:
             name = _name(member)
             text = (
                 f'{name} waits to join a running cluster, because it started with initial-cluster-state = "existing", '

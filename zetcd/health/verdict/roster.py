@@ -40,6 +40,12 @@ class Roster(NamedTuple):
         return [each for each in self.members if not each.is_learner]
 
     @property
+    def one_way(self) -> list[MemberHealth]:
+        """The voters that the assessing member hears from, but cannot connect to."""
+        ids = {f"{each:x}" for each in self.own.one_way}
+        return [each for each in self.voters if each.answers and each.id in ids]
+
+    @property
     def quorum(self) -> int:
         """The number of voters required to commit a write."""
         return quorum_of(len(self.voters))
