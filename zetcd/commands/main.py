@@ -206,7 +206,7 @@ def config() -> None:
 def check(config_file: Path, *, show: bool) -> None:
     """Validate CONFIG_FILE and report all problems found."""
     from zetcd.config.certificate_checks import unchecked_listeners  # noqa: PLC0415
-    from zetcd.config.warnings import config_warnings  # noqa: PLC0415
+    from zetcd.config.warnings import config_warnings, forwarded_peer_ports  # noqa: PLC0415
     from zetcd.runtime.files.key_text import encoding_problems  # noqa: PLC0415
     from zetcd.runtime.files.unlisted import unlisted_problems  # noqa: PLC0415
     from zetcd.runtime.tls.certificates import (  # noqa: PLC0415
@@ -223,6 +223,7 @@ def check(config_file: Path, *, show: bool) -> None:
         _refuse(error)
     warnings = [
         *config_warnings(found),
+        *forwarded_peer_ports(found),
         *unchecked_listeners(found),
         *of_files,
         *_ignored_variables(found),

@@ -209,5 +209,18 @@ def unreachable_url_warnings(config: Config) -> Iterator[Problem]:
             )
 
 
+def forwarded_peer_ports(config: Config) -> Iterator[Problem]:
+    """Point out an advertised peer port without a listener. It is right behind NAT, so a start does not log it."""
+    ports = {each.port for each in _addresses(config.listen_peer_urls, PEER_SCHEMES)}
+    for each in _addresses(config.initial_advertise_peer_urls, PEER_SCHEMES):
+        if ports and each.port not in ports:
+            yield Problem(
+                "listen-peer-urls",
+                ", ".join(config.listen_peer_urls),
+                f"has no port {each.port}, to which initial-advertise-peer-urls directs the other members",
+                "use the same port in both, unless NAT or a proxy forwards the connections",
+            )
+
+
 def _addresses(urls: Sequence[str], schemes: tuple[str, ...]) -> list[HostPort]:
     return [parse_url(url, schemes) for url in urls if not is_unix_socket(url)]

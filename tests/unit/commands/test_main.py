@@ -243,3 +243,15 @@ def test_output_to_a_full_disk_fails_with_one_line(command: str, code: int) -> N
     line = f"unset PYTHONUNBUFFERED; {Path(sys.executable).parent}/{command} >/dev/full"
     done = subprocess.run(["sh", "-c", line], capture_output=True, text=True, check=False)
     assert (done.returncode, done.stderr.count("\n"), done.stderr[:7]) == (code, 1, "Error: ")
+
+
+@pytest.mark.parametrize("port", [2380, 2381])
+def test_config_check_points_out_an_advertised_peer_port_without_a_listener(port, tmp_path):
+    file = tmp_path / "a.toml"
+    file.write_text(
+        f'listen-peer-urls = ["http://127.0.0.3:{port}"]\n'
+        'initial-advertise-peer-urls = ["http://127.0.0.3:2380"]\n'
+    )
+    result = invoke("config", "check", str(file))
+    assert result.exit_code == 0
+    assert ("has no port 2380" in result.output) == (port != 2380)
