@@ -319,7 +319,9 @@ def settings(added: MemberAdded) -> dict[str, str | list[str]]:
             _url(each.scheme, _listen_address(each), _port(each)) for each in peers
         ],
         "listen-client-urls": [_url(scheme, _listen_address(first), _port(first, _CLIENT_PORT))],
-        "listen-native-client-urls": [_url("tcp", "127.0.0.1", _port(first, _NATIVE_PORT))],
+        "listen-native-client-urls": [
+            _url("tcp", _loopback_address(first), _port(first, _NATIVE_PORT))
+        ],
         "initial-advertise-peer-urls": list(added.response.member.peer_urls),
         "advertise-client-urls": [_url(scheme, _host(first), _port(first, _CLIENT_PORT))],
         "initial-cluster": added.initial_cluster(),
@@ -407,6 +409,12 @@ def _listen_address(url: SplitResult) -> str:
         return str(ipaddress.ip_address(_host(url)))
     except ValueError:
         return "127.0.0.1" if _host(url) == "localhost" else _EVERY_ADDRESS
+
+
+def _loopback_address(url: SplitResult) -> str:
+    """Prefer the member's own loopback address, because members on one machine may differ only in that."""
+    address = _listen_address(url)
+    return address if ipaddress.ip_address(address).is_loopback else "127.0.0.1"
 
 
 def _port(url: SplitResult, further: int = 0) -> int:

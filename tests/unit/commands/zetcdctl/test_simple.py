@@ -73,6 +73,21 @@ def test_both_forms_start_the_same_member(old: str, new: str, listens: str, tmp_
         assert len(config.listen_peer_urls) == len(new.split(","))
 
 
+@pytest.mark.parametrize(
+    ("host", "native"),
+    [
+        ("127.0.0.4", "127.0.0.4"),
+        ("[::1]", "[::1]"),
+        ("10.0.0.2", "127.0.0.1"),
+        ("n2", "127.0.0.1"),
+    ],
+)
+def test_the_native_port_stays_on_the_loopback_address_of_the_member(host, native, tmp_path):
+    what = added("http://127.0.0.1:2380", f"http://{host}:2380")
+    config = pasted_configuration(what, tmp_path / "n2.toml")
+    assert config.listen_native_client_urls == (f"tcp://{native}:2382",)
+
+
 def test_urls_of_the_native_kind_can_be_pasted_in_both_forms(tmp_path: Path) -> None:
     what = added("tcp://10.0.0.1:2380", "tcp://10.0.0.2:2380")
     config = pasted_configuration(what, tmp_path / "n2.toml")
