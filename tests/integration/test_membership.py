@@ -203,7 +203,7 @@ def test_a_node_that_nobody_was_told_of_is_not_taken_in(three: Cluster) -> None:
     stranger.write_config(f"{initial_cluster},stranger={stranger.peer_url}", extra)
     code, said = stranger.run_refused()
     assert code == ExitCode.JOIN
-    assert "error validating peerURLs {ClusterID:" in said
+    assert "error validating peerURLs against cluster " in said
     assert "member count is unequal" in said
     assert "zetcdctl member add stranger" in said
 

@@ -119,9 +119,11 @@ def _add_instructions(response: MembersResponse, joining: JoinConfig) -> str:
             f"Member {namesake.id:x} has the same name as this node. If they are the same member, run: zetcdctl "
             f"member update {namesake.id:x} --peer-urls={urls}"
         )
-    name, flag = shell_word(joining.name), f"--peer-urls={urls}"
+    name, flag = shell_word(joining.name), f"--peer-urls={urls} --learner"
     arguments = f"{flag} -- {name}" if joining.name.startswith("-") else f"{name} {flag}"
-    return f"Add this node first: zetcdctl member add {arguments}"
+    return (
+        f"Add this node first, and promote it once it has joined: zetcdctl member add {arguments}"
+    )
 
 
 def _difference(members: Sequence[Member], joining: JoinConfig, addresses: Addresses) -> str:
@@ -157,17 +159,9 @@ def _check_version(responses: Sequence[MembersResponse], version: str) -> None:
 
 
 def _format_cluster(response: MembersResponse) -> str:
-    """Format a cluster as etcd does in its error messages."""
-    members = " ".join(map(_format_member, response.members))
-    return f"{{ClusterID:{response.cluster_id:x} Members:[{members}]}}"
-
-
-def _format_member(member: Member) -> str:
-    return (
-        f"&{{ID:{member.id:x} RaftAttributes:{{PeerURLs:[{' '.join(member.peer_urls)}] "
-        f"IsLearner:{str(member.is_learner).lower()}}} Attributes:{{Name:{member.name} "
-        f"ClientURLs:[{' '.join(member.client_urls)}]}}}}"
-    )
+    """Return the cluster's id and its peer URLs, among which a mistyped one can be spotted."""
+    urls = " ".join(url for each in response.members for url in each.peer_urls)
+    return f"against cluster {response.cluster_id:x} ({urls})"
 
 
 def names_in(urls: Iterable[str]) -> tuple[str, ...]:

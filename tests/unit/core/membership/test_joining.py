@@ -34,14 +34,11 @@ def test_of_several_answers_the_newest_counts() -> None:
 def test_a_node_that_the_cluster_was_not_told_of_is_told_what_to_do() -> None:
     with pytest.raises(CannotJoin) as e:
         identify([answer(OLD)], CLUSTER)
-    shown = (
-        "{ClusterID:c Members:[&{ID:1 RaftAttributes:{PeerURLs:[tcp://h:1] IsLearner:false} "
-        "Attributes:{Name:a ClientURLs:[]}}]}"
-    )
+    shown = "against cluster c (tcp://h:1)"
     assert e.value.detail.startswith(
         f"error validating peerURLs {shown}: member count is unequal. "
     )
-    assert "zetcdctl member add b --peer-urls=tcp://h:2,tcp://h:3" in e.value.detail
+    assert "zetcdctl member add b --peer-urls=tcp://h:2,tcp://h:3 --learner" in e.value.detail
 
 
 @pytest.mark.parametrize(
@@ -117,7 +114,10 @@ def test_a_node_that_knows_only_whom_to_ask_needs_nobody_elses_urls() -> None:
 
 @pytest.mark.parametrize(
     ("name", "arguments"),
-    [("$(id)", "'$(id)' --peer-urls='tcp://[::1]:2'"), ("-w", "--peer-urls='tcp://[::1]:2' -- -w")],
+    [
+        ("$(id)", "'$(id)' --peer-urls='tcp://[::1]:2' --learner"),
+        ("-w", "--peer-urls='tcp://[::1]:2' --learner -- -w"),
+    ],
 )
 def test_the_advice_keeps_a_name_as_text(name: str, arguments: str) -> None:
     with pytest.raises(CannotJoin) as caught:
