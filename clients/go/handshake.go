@@ -39,9 +39,13 @@ func (c *Client) open(member int, token string) (*session, error) {
 	}
 	s := c.newSession(member, peer, limits)
 	c.mu.Lock()
-	hasUser := c.config.Username != ""
+	needsLogin := c.config.Username != "" && token == ""
+	if needsLogin { // A waiting call may time out before the login does.
+		c.dialer.lastErr = fmt.Errorf("%s is running, but has not answered the login, which needs a quorum",
+			c.config.Endpoints[member])
+	}
 	c.mu.Unlock()
-	if hasUser && token == "" {
+	if needsLogin {
 		if err := s.logIn(c.life, 0); err != nil {
 			c.mu.Lock()
 			defer c.mu.Unlock()
