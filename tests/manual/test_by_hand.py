@@ -20,6 +20,6 @@ def test_three_files_make_a_cluster_that_a_fourth_member_joins(cluster, tmp_path
         for block in blocks:
             type_block(cluster, block)
     for machine in cluster.values():
-        assert "no problems found" in machine.run("zetcd config check zetcd.toml")
+        assert "no problems found" in machine.run("zetcd config check config.toml")
         assert machine.run("zetcdctl get greeting --print-value-only") == "hello\n"
     assert "All 4 voting members are ok" in cluster["node1"].run("zetcdctl status --wait 2m")
