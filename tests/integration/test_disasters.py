@@ -55,7 +55,8 @@ def test_a_snapshot_without_a_quorum_warns_if_the_log_holds_more(tmp_path: Path)
             with pytest.raises(ZetcdError):
                 client.put(b"only in the log", b"", timeout=1.0)
         wait_until(
-            lambda: findings(leader, "no-quorum") and not leader.leadership()[1], "no leader"
+            lambda: findings(leader, "no-quorum") and (seen := leader.leadership()) and not seen[1],
+            "no leader",
         )
         done = zetcdctl(
             leader,

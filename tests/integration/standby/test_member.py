@@ -116,7 +116,7 @@ def scene(tmp_path):
 
 def test_a_standby_saves_a_snapshot(scene, tmp_path):
     _, (first, _), own_port, _ = scene
-    wait_until(lambda: first.leadership()[1], "the standby has a leader")
+    wait_until(lambda: (seen := first.leadership()) and seen[1], "the standby has a leader")
     for each in (first.endpoint, f"http://127.0.0.1:{own_port}"):
         words = [
             "--endpoints",
