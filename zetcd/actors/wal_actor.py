@@ -349,8 +349,9 @@ class WalActor(Actor):
 
     def _is_delaying(self, now: float) -> bool:
         """Return whether the next batch is waiting for the clients that the previous one answered."""
-        delay = self._delay
-        return now < delay.until and not self.is_draining and delay.can_wait(self._pending, now)
+        return (
+            now < self._delay.until and not self.is_draining and self._delay.can_wait(self._pending)
+        )
 
     def _take_group(self) -> tuple[list[StorageAppend], list[LogRead]]:
         """Dequeue a batch of appends and any reads interleaved with them. The first append is always included.
