@@ -1,7 +1,7 @@
 """Fetches the member lists of the nodes that contact this member, or that it waits for, but have another cluster id.
 
-The ids are hashes of the first start's settings, so only the lists can show which setting differs. They are requested
-as a joining node does, which every release answers. `zetcd.health.verdict.first_start` interprets them.
+The ids are hashes of the first start's settings, so only the lists can show which setting differs. The member sends
+the query of a joining node, which every release answers. `zetcd.health.verdict.first_start` interprets the lists.
 """
 
 from __future__ import annotations

@@ -24,7 +24,7 @@ if TYPE_CHECKING:
 
 
 def begin(r: Raft, target: NodeID) -> None:
-    """Start to test ``target``, in place of any other member. Anything but a peer of a leader needs no test."""
+    """Start to test ``target``, and drop any other test. Only a leader tests, and only one of its peers."""
     progress = r.progress.get(target)
     if progress is None:
         election.request_transfer(r, target)

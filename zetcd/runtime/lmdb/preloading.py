@@ -169,15 +169,15 @@ class Preloading:
         self._loaders: dict[str, _Loader] = {}
 
     def has_copy(self, position: Position) -> bool:
-        """Ask about a defragmentation."""
+        """Return whether the pages for a defragmentation's next slice are loaded."""
         return self._has("copy", _read_rows, position, Position(max(Table) + 1))
 
     def has_table(self, table: Table, key: bytes) -> bool:
-        """Ask about a scan of one plain table."""
+        """Return whether the pages for the next slice of a scan of one plain table are loaded."""
         return self._has(table.name, _read_rows, Position(table, key), Position(table + 1))
 
     def has_history(self, state: StoreState) -> bool:
-        """Ask about the scheduled compaction."""
+        """Return whether the pages for the scheduled compaction's next slice are loaded."""
         start = Position(Table.REV, pack_key(state.compact_next_main, state.compact_next_sub))
         stop = Position(Table.REV, pack_key(state.compact_revision + 1, 0))
         return self._has("history", _read_history, start, stop)
