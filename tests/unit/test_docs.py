@@ -9,8 +9,8 @@ from pathlib import Path
 
 import pytest
 
+from zetcd.commands.manual import sections
 from zetcd.gateway.etcd.methods import etcd_methods
-from zetcd.messages.codec import TAGS
 
 DOCS = Path(__file__).parents[2] / "docs"
 LINK = re.compile(r"\]\(([^)#\s]+)[^)]*\)")
@@ -24,6 +24,13 @@ ROOTED = re.compile(r"(?<![\w./-])(?:bench|deploy|docs|examples|tests|tools|zetc
 MODULE_FILE = re.compile(r"(?<![\w./*-])[\w/]*\w\.py\b")
 #: Matches the dotted import path of a module or one of its attributes. ``zetcd.wal`` is a file's name.
 DOTTED = re.compile(r"(?<![\w./-])zetcd(?!\.wal\b)(?:\.[A-Za-z_]\w*)+(?![\w/-])")
+#: Matches the path of a page, and a section's title that is quoted before or after it.
+CITATION = re.compile(
+    r"""(?:"(?P<before>[A-Z][^"]{2,60})" (?:in|of) `*)?(?<![\w/])(?P<page>docs/[\w/-]+\.md)"""
+    r"""(?:`*, "(?P<after>[A-Z][^"]{2,60})")?"""
+)
+#: Matches a line break, along with the indentation and the comment sign that follow it.
+LINE_BREAK = re.compile(r"\s*\n\s*(?:#:?|//[/!]?|\*)?\s*")
 #: The README files of the test suites.
 SUITES = sorted([*ROOT.glob("tests/*/README.md"), *ROOT.glob("tests/simulation/*/README.md")])
 PAGES = {
@@ -38,19 +45,6 @@ ESSAYS = {
     str(file.relative_to(ROOT)): ast.get_docstring(ast.parse(file.read_text())) or ""
     for file in sorted((ROOT / "zetcd").rglob("__init__.py"))
 }
-
-
-def test_every_tagged_message_is_in_the_table_of_messages() -> None:
-    text = (DOCS / "internals/messages.md").read_text()
-    missing = [message.__name__ for message in TAGS.values() if f"`{message.__name__}`" not in text]
-    assert missing == []
-
-
-def test_the_table_of_messages_names_no_message_that_does_not_exist() -> None:
-    text = (DOCS / "internals/messages.md").read_text()
-    cells = [line.split("|")[2] for line in text.splitlines() if line.count("|") >= 4]
-    named = {name for cell in cells for name in re.findall(r"`([A-Z]\w+)`", cell)}
-    assert sorted(named - {message.__name__ for message in TAGS.values()}) == []
 
 
 @pytest.mark.parametrize("file", MARKDOWN, ids=lambda file: str(file.relative_to(ROOT)))
@@ -71,12 +65,24 @@ def test_links_to_headings_lead_to_one() -> None:
     assert missing == []
 
 
+@pytest.mark.slow
+def test_pages_and_sections_that_comments_cite_exist() -> None:
+    """References of the form ``zetcd manual PAGE`` are checked in commands/test_manual.py."""
+    patterns = ("zetcd/**/*.py", "zetcd/**/*.js", "zetcd/**/*.c", "charts/**/*.*", "deploy/**/*.*")
+    files = [file for pattern in patterns for file in ROOT.glob(pattern) if file.suffix != ".pyc"]
+    titles, missing = 0, []
+    for file in files:
+        for found in CITATION.finditer(LINE_BREAK.sub(" ", file.read_text())):
+            page, title = found["page"], found["before"] or found["after"]
+            titles += title is not None
+            if page not in PAGES or title not in (None, *sections(PAGES[page])):
+                missing.append(f"{file.relative_to(ROOT)}: {found[0]}")
+    assert titles >= 5
+    assert missing == []
+
+
 def test_the_index_of_the_manual_lists_every_page() -> None:
-    listed = {
-        folder / link
-        for folder in (DOCS, DOCS / "internals")
-        for link in LINK.findall((folder / "README.md").read_text())
-    }
+    listed = {DOCS / link for link in LINK.findall(PAGES["docs/README.md"])}
     assert sorted(set(DOCS.rglob("*.md")) - listed) == [DOCS / "README.md"]
 
 

@@ -41,9 +41,8 @@ html_static_path = html_css_files = ["site.css"]
 
 
 def _pages(text: str) -> list[str]:
-    """Return the pages that are linked from a section's tables."""
-    rows = "".join(line for line in text.splitlines() if line.startswith("|"))
-    return list(dict.fromkeys(re.findall(r"\]\(([\w/-]+)\.md\)", rows)))
+    """Return the pages of the manual that a section of its index links to."""
+    return [f"docs/{each}" for each in dict.fromkeys(re.findall(r"\]\(([\w/-]+)\.md\)", text))]
 
 
 def _toctree(caption: str, pages: list[str]) -> str:
@@ -53,14 +52,15 @@ def _toctree(caption: str, pages: list[str]) -> str:
 
 
 def _navigation() -> str:
-    """Return the sidebar, which mirrors the sections of the manual's two indexes."""
+    """Return the sidebar, which mirrors the sections of the manual's index and lists each page once."""
     trees = [_toctree("Start", ["docs/README", "CHANGELOG"])]
-    for folder in ("docs", "docs/internals"):
-        for section in (ROOT / folder / "README.md").read_text().split("\n## ")[1:]:
-            pages = [f"{folder}/{each}" for each in _pages(section)]
-            if (modules := "docs/coding/python-modules") in pages:
-                pages.insert(pages.index(modules), "docs/coding/python-reference")
-            trees.append(_toctree(section.partition("\n")[0], pages))
+    listed: set[str] = set()
+    for section in (ROOT / "docs/README.md").read_text().split("\n## ")[1:]:
+        pages = [each for each in _pages(section) if each not in listed]
+        listed.update(pages)
+        if (clients := "docs/coding/clients") in pages:
+            pages.insert(pages.index(clients) + 1, "docs/coding/python-reference")
+        trees.append(_toctree(section.partition("\n")[0], pages))
     return "".join(trees)
 
 
