@@ -158,7 +158,7 @@ class Pods:
 
     def await_archived(self, mark):
         archive = self._directory / "prod"
-        until(lambda: any(archive.glob("*/log/*.zlog")), "the archive")
+        until(archive.exists, "the archive's directory")
         self.type("zetcd", "backup", "mark", archive, mark, f"--wait={PATIENCE_SECONDS}s")
 
 

@@ -9,8 +9,11 @@ import base64
 import json
 import os
 import shutil
+import subprocess
+import sys
 from collections.abc import Iterator
 from pathlib import Path
+from subprocess import PIPE
 from typing import NamedTuple
 
 import pytest
@@ -126,6 +129,16 @@ def test_the_archive_of_an_earlier_history_is_not_marked_or_proved(
             1,
             True,
         ), done.output
+
+
+def test_a_mark_waits_for_an_archiver_that_has_not_begun(member: Member, tmp_path: Path) -> None:
+    command = [sys.executable, "-m", "zetcd", "backup", "mark", tmp_path, "early"]
+    command += [f"--wait={PATIENCE_SECONDS}s", *member.flags["http"], "--user", "root:secret"]
+    with subprocess.Popen(command, stdout=PIPE, stderr=PIPE, text=True) as marking:
+        assert "waiting for the archiver" in marking.stderr.readline()
+        backup("run", member.node.config_path, "--to", tmp_path, "--once")
+        assert "early marks revision" in marking.stdout.readline()
+        assert marking.wait() == 0
 
 
 def test_revert_leaves_locks_and_other_keys_alone(member: Member, tmp_path: Path) -> None:

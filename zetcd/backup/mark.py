@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import time
+from collections.abc import Callable
 from typing import Final
 
 from zetcd.backup.listing import list_ranges
@@ -12,7 +13,7 @@ from zetcd.common.scalars import Index, Revision
 from zetcd.core.archive.cover import spans
 from zetcd.core.archive.named_points import NamedPoint
 from zetcd.core.archive.times import time_text
-from zetcd.errors import InvalidArgument, IsStandby
+from zetcd.errors import InvalidArgument, IsStandby, NotArchived
 from zetcd.messages.auth import AuthStatusRequest, AuthStatusResponse
 
 _PAUSE_SECONDS: Final = 1.0
@@ -28,6 +29,26 @@ def current_position(client: Client) -> tuple[Revision, Index]:
     return revision, client.status().raft_index
 
 
+def await_archive(
+    find: Callable[[], StoredArchive], until: float, note: Callable[[str], None]
+) -> StoredArchive:
+    """Return the archive, and wait for an archiver that has just started to create it.
+
+    Raises:
+        NotArchived: there is still no such archive at the monotonic time ``until``.
+    """
+    noted = ""
+    while True:
+        try:
+            return find()
+        except NotArchived as error:
+            if time.monotonic() >= until:
+                raise
+            if not noted:
+                note(noted := f"waiting for the archiver, because {error}")
+        time.sleep(_PAUSE_SECONDS)
+
+
 def put_mark(archive: StoredArchive, name: str, revision: Revision, index: Index) -> NamedPoint:
     """Create a named restore point.
 
@@ -40,9 +61,8 @@ def put_mark(archive: StoredArchive, name: str, revision: Revision, index: Index
     return point
 
 
-def is_archived(archive: StoredArchive, point: NamedPoint, seconds: float) -> bool:
-    """Wait up to ``seconds`` for a restore point to appear in the archive, and return whether it did."""
-    until = time.monotonic() + seconds
+def is_archived(archive: StoredArchive, point: NamedPoint, until: float) -> bool:
+    """Return whether a restore point appears in the archive by the monotonic time ``until``."""
     while not _has(archive, point):
         if time.monotonic() >= until:
             return False

@@ -7,7 +7,7 @@ from __future__ import annotations
 
 import time
 from dataclasses import replace
-from functools import cache
+from functools import cache, partial
 from pathlib import Path
 from typing import TYPE_CHECKING, Any, Final
 
@@ -329,22 +329,22 @@ def mark_command(
 
     The mark covers every write made before this command was run. To restore to the mark, pass NAME to --to-mark.
     """
-    from zetcd.backup.mark import current_position, is_archived, put_mark  # noqa: PLC0415
+    from zetcd.backup import mark  # noqa: PLC0415
     from zetcd.core.archive.named_points import object_of  # noqa: PLC0415
 
     with exit_on_error():
         object_of(name)
-        seconds, index = duration_of(wait, "--wait"), 0
+        until, index = time.monotonic() + duration_of(wait, "--wait"), 0
         source = ArchiveSource(url, cluster, may_ask_metadata=may_ask_metadata)
         if to_revision is None:
             with running_cluster() as client:
-                to_revision, index = current_position(client)
-                archive = source.archive_of(client)
+                archive = mark.await_archive(partial(source.archive_of, client), until, print_note)
+                to_revision, index = mark.current_position(client)
         else:
-            archive = source.archive()
-        point = put_mark(archive, name, to_revision, index)
+            archive = mark.await_archive(source.archive, until, print_note)
+        point = mark.put_mark(archive, name, to_revision, index)
         click.echo(f"{name} marks revision {to_revision}")
-        if is_archived(archive, point, seconds):
+        if mark.is_archived(archive, point, until):
             return
         if wait is not None:
             raise NotArchived(
