@@ -400,9 +400,10 @@ class Problem(NamedTuple):
     mend: str
 
     def __str__(self) -> str:
-        """Format the problem as a single human-readable line."""
+        """Format the problem as a single human-readable line, in which the user's control characters are escaped."""
         shown = f" = {self.value}" if self.value else ""
-        return f"{self.key}{shown}: {self.why}; {self.mend}"
+        line = f"{self.key}{shown}: {self.why}; {self.mend}"
+        return "".join(each if each.isprintable() else ascii(each)[1:-1] for each in line)
 
 
 class ConfigError(

@@ -99,3 +99,11 @@ def test_a_repeated_name_is_offered_as_the_cause_of_a_missing_one():
 def test_a_pasted_code_fence_is_named():
     (problem,) = problems_of('```toml\nname = "a"\n```\n')
     assert "```" in problem.mend
+
+
+@pytest.mark.parametrize("text", [r'"x\u001b[31m" = 1', r'initial-cluster = "x\u001b[31m"'])
+def test_a_control_character_does_not_reach_the_terminal(text):
+    with pytest.raises(ConfigError) as raised:
+        parse_config(text)
+    assert r"x\x1b[31m" in str(raised.value)
+    assert "\x1b" not in str(raised.value)
