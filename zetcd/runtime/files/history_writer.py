@@ -2,7 +2,7 @@
 
 Invariant: a state is durable when `HistoryWriter.write` returns, unless it differs from the previous one only in the
 acknowledged indexes or the term starts. These hints change once a minute (`zetcd.core.raft.old_logs`) and after each
-election, so no batch waits for them. They are dropped if the disk is full.
+election, so a batch waits for one only if it changes the state again meanwhile. They are dropped if the disk is full.
 """
 
 from __future__ import annotations
