@@ -225,7 +225,7 @@ def _add_utilities(commands: argparse._SubParsersAction) -> None:
     report.add_argument("directory")
     report.set_defaults(run=_report)
     publishing = commands.add_parser(
-        "publish", help="write a run's results into README and performance.md"
+        "publish", help="write a run's results into the README, performance.md and bench/results"
     )
     publishing.add_argument("directory", help="a run, such as bench-results/DATE-MACHINE")
     publishing.set_defaults(run=_publish)

@@ -1,4 +1,4 @@
-"""`python -m bench release`: everything that the README and performance.md publish.
+"""`python -m bench release`: every figure in the README, performance.md and bench/results.
 
 Each part is another benchmark command. A part that has finished is skipped for as long as zetcd's sources stay the
 same, so the same command resumes an interrupted run. Once every part has finished, the results are published.

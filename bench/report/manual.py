@@ -1,4 +1,4 @@
-"""Builds the tables in docs/performance.md, which compare etcd and zetcd."""
+"""Builds the tables in docs/performance.md and bench/results/README.md, which compare etcd and zetcd."""
 
 from __future__ import annotations
 

@@ -1,9 +1,9 @@
 """Publishes a run by copying its small files into the repository and updating the documentation.
 
-Each part of a run writes a summary that contains named Markdown blocks. In README.md and docs/performance.md, each
-block is inserted between the markers ``<!-- bench: NAME -->`` and ``<!-- bench: end -->``. Blocks named ``NAME/PART``
-follow the block ``NAME``, so that several parts can share one pair of markers. The blocks ``overview`` are
-the rows of the README's table.
+Each part of a run writes a summary that contains named Markdown blocks. In README.md, docs/performance.md and
+bench/results/README.md, each block is inserted between the markers ``<!-- bench: NAME -->`` and
+``<!-- bench: end -->``. The blocks ``overview`` and ``overview/PART`` are the rows of the README's table. The block
+``commands`` lists the commands behind the tables of the document that contains it.
 """
 
 from __future__ import annotations
@@ -31,7 +31,9 @@ RUN_VARIABLE = "ZETCD_BENCH_RUN"
 SUMMARY = "summary.json"
 NOT_MEASURED = "The published run did not measure this."
 _PUBLISHED = "bench/results"
-_DOCUMENTS = ("README.md", "docs/performance.md")
+#: The page for the tables that the manual omits. They come from several machines, so each has a caption.
+_OTHER_RESULTS = f"{_PUBLISHED}/README.md"
+_DOCUMENTS = ("README.md", "docs/performance.md", _OTHER_RESULTS)
 #: The plots used in the documentation, keyed by the part of the benchmark that produces them.
 _PLOTS = {"curve": ("curve.svg",)}
 #: The panels of the README's picture, from the top, keyed by part. They are kept so that one can be measured again.
@@ -39,7 +41,7 @@ _PANELS = {"fsync": "fsync.svg", "sweep": "overview.svg"}
 _PICTURE = "docs/images/overview.svg"
 #: Matches the header of a table.
 _HEADER = re.compile(r"^\|.*(?=\n\| --)", re.MULTILINE)
-_BLOCK = re.compile(r"(<!-- bench: ([\w-]+) -->).*?(<!-- bench: end -->)", re.DOTALL)
+_BLOCK = re.compile(r"(<!-- bench: ([\w/-]+) -->).*?(<!-- bench: end -->)", re.DOTALL)
 
 
 class Summary(msgspec.Struct, frozen=True):
@@ -172,18 +174,30 @@ def documents(root: Path) -> dict[Path, str]:
     """Return the text of each document with the published results inserted, and that of the README's picture."""
     summaries = _summaries(root / _PUBLISHED)
     parts = summaries.values()
-    blocks = {name: part.block(name) for part in parts for name in part.blocks}
-    for name in sorted(each for each in blocks if "/" in each):
-        marker = name.partition("/")[0]
-        blocks[marker] = f"{blocks.get(marker, '')}\n\n{blocks[name]}".lstrip()
-    blocks["overview"] = _overview(parts, blocks.get("overview", ""))
-    blocks["commands"] = _commands(parts)
-    blocks["caption"] = _caption(summaries[each] for each in _PANELS if each in summaries)
-    texts = {root / name: replaced((root / name).read_text(), blocks, name) for name in _DOCUMENTS}
+    shared = {
+        "overview": _overview(parts),
+        "caption": _caption(summaries[each] for each in _PANELS if each in summaries),
+    }
+    texts = {}
+    for name in _DOCUMENTS:
+        text = (root / name).read_text()
+        blocks = _blocks_for(text, parts, has_captions=name == _OTHER_RESULTS)
+        texts[root / name] = replaced(text, blocks | shared, name)
     files = (root / _PUBLISHED / part / name for part, name in _PANELS.items())
     if panels := [file.read_text() for file in files if file.exists()]:
         texts[root / _PICTURE] = stacked(panels)
     return texts
+
+
+def _blocks_for(text: str, parts: Iterable[Summary], *, has_captions: bool) -> dict[str, str]:
+    """Return the blocks for which a document has markers, and the commands that measured them."""
+    markers = {mark[2] for mark in _BLOCK.finditer(text)}
+    shown = [part for part in parts if markers & part.blocks.keys()]
+    blocks = {"commands": _commands(shown)}
+    for part in shown:
+        caption = f"\n\n*Measured on {part.machine}.*" if has_captions else ""
+        blocks |= {name: part.block(name) + caption for name in part.blocks}
+    return blocks
 
 
 def _machines(parts: Iterable[Summary]) -> str:
@@ -194,12 +208,14 @@ def _caption(parts: Iterable[Summary]) -> str:
     return f"*Three members on {_machines(parts)}; [method and noise](docs/performance.md#method).*"
 
 
-def _overview(parts: Iterable[Summary], rows: str) -> str:
+def _overview(parts: Iterable[Summary]) -> str:
     """Join the rows of several parts under one header, which names their machines and releases."""
-    shown = [part for part in parts if any(name.startswith("overview") for name in part.blocks)]
+    owners = {name: part for part in parts for name in part.blocks if name.startswith("overview")}
+    shown = owners.values()
+    rows = "\n".join(owners[name].block(name) for name in sorted(owners))
     releases = " or ".join(sorted({part.release for part in shown}))
     header = f"| On {_machines(shown)} | etcd | zetcd {releases} |\n| --- | --: | --: |\n"
-    return header + rows.replace("\n\n", "\n") if rows else NOT_MEASURED
+    return header + rows if rows else NOT_MEASURED
 
 
 def _commands(parts: Iterable[Summary]) -> str:

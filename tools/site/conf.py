@@ -16,6 +16,7 @@ extensions = ["myst_parser", "sphinx.ext.autodoc", "sphinx.ext.napoleon"]
 root_doc = "README"
 include_patterns = [
     "*.md",
+    "bench/results/README.md",
     "docs/**",
     "clients/*.md",
     "clients/*/README.md",

@@ -9,6 +9,7 @@ from bench import experiments
 from bench.guard import ROOT
 from bench.production.parts import BUSY_PUT, FAILED, PARTS, SENT, Plan, milliseconds
 from bench.production.report import blocks_of, comparison
+from bench.report.publishing import documents
 from bench.session import Options
 from tests.unit.bench.samples import report
 
@@ -48,9 +49,10 @@ def test_a_run_without_etcd_is_not_published():
 
 @pytest.mark.parametrize("part", PARTS)
 def test_the_documents_have_a_marker_for_each_block(part):
-    text = (ROOT / "README.md").read_text() + (ROOT / "docs/performance.md").read_text()
+    text = "".join(documents(ROOT).values())
     for name in blocks_of(part, rounds_of(BUSY_PUT, (1, 1)), PLAN):
-        assert f"<!-- bench: {name.partition('/')[0]} -->" in text
+        marker = "overview" if name.startswith("overview/") else name
+        assert f"<!-- bench: {marker} -->" in text
 
 
 @pytest.mark.parametrize(

@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import json
 import xml.etree.ElementTree as ET
 from pathlib import Path
 
@@ -36,7 +37,11 @@ def cells(table: str) -> list[list[str]]:
 def root(tmp_path: Path) -> Path:
     (tmp_path / "docs/images").mkdir(parents=True)
     (tmp_path / "README.md").write_text(marked("overview"))
-    (tmp_path / "docs/performance.md").write_text(marked("slow-disks") + marked("commands"))
+    (tmp_path / "docs/performance.md").write_text(
+        "".join(map(marked, ("slow-disks", "a", "b", "c", "commands")))
+    )
+    (tmp_path / "bench/results").mkdir(parents=True)
+    (tmp_path / "bench/results/README.md").write_text(marked("d/one") + marked("commands"))
     return tmp_path
 
 
@@ -62,7 +67,8 @@ def test_the_documents_have_a_marker_for_each_block_of_the_sweep_and_no_empty_on
 
 
 def test_no_published_table_has_more_than_six_columns() -> None:
-    lines = (ROOT / "docs/performance.md").read_text().splitlines()
+    pages = ("docs/performance.md", "bench/results/README.md")
+    lines = [line for page in pages for line in (ROOT / page).read_text().splitlines()]
     assert [line for line in lines if line.count(" | ") >= 6] == []
 
 
@@ -127,6 +133,30 @@ def test_each_table_names_its_releases(root: Path) -> None:
     assert "| zetcd 0.8.0 |" in (root / "docs/performance.md").read_text()
 
 
+def test_each_page_lists_its_own_commands_and_the_other_results_name_their_machine(
+    root: Path,
+) -> None:
+    for part, block, processor in (("a", "a", "new"), ("d", "d/one", "old")):
+        made = Session("", f"bench {part}", {"cores": "2", "processor": processor})
+        write_summary(made, {block: "table"}, root / "run" / part)
+    publish(root / "run", root)
+    manual = (root / "docs/performance.md").read_text()
+    others = (root / "bench/results/README.md").read_text()
+    assert ("`bench a`" in manual, "`bench d`" in manual) == (True, False)
+    assert ("`bench a`" in others, "`bench d`" in others) == (False, True)
+    assert marked("a", "table") in manual
+    assert marked("d/one", "table\n\n*Measured on 2 shared cores (old).*") in others
+
+
+def test_every_published_table_is_on_exactly_one_page() -> None:
+    text = "".join(documents(ROOT).values())
+    files = (ROOT / "bench/results").glob("*/summary.json")
+    names = [name for file in files for name in json.loads(file.read_text())["blocks"]]
+    tables = [name for name in names if not name.startswith("overview/")]
+    assert len(tables) > 10
+    assert [name for name in tables if text.count(f"<!-- bench: {name} -->") != 1] == []
+
+
 def test_the_picture_keeps_the_panel_that_a_run_did_not_measure(root: Path) -> None:
     panels = {"fsync": "fsync.svg", "sweep": "overview.svg"}
     for run, part in enumerate(("fsync", "sweep", "fsync")):
@@ -170,13 +200,15 @@ def test_each_command_is_listed_once_under_its_own_use_of_tls(root: Path) -> Non
 
 def test_other_parts_add_to_the_overview_without_their_paths(root: Path, monkeypatch) -> None:
     monkeypatch.setattr("sys.argv", ["bench", "--build", f"old={root}", "--program", str(root)])
-    save_blocks(root / "run/a", "bench", {"overview/a": "second"}, is_tls=True)
+    save_blocks(root / "run/a", "bench", {"overview/a": "second", "a": "table"}, is_tls=True)
     save_blocks(root / "run/b", "bench", {"overview": "first"}, is_tls=True)
     publish(root / "run", root)
     text = (root / "README.md").read_text()
     assert text.count("shared cores") == 1
     assert "--: |\nfirst\nsecond\n" in text
-    assert str(root) not in (root / "docs/performance.md").read_text()
+    manual = (root / "docs/performance.md").read_text()
+    assert "--program PATH" in manual
+    assert str(root) not in manual
 
 
 def test_a_directory_without_results_is_refused(tmp_path: Path) -> None:
