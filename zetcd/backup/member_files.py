@@ -1,4 +1,8 @@
-"""Provides read-only, lock-free access to a member's checkpoints and, after a clean shutdown, its store."""
+"""Provides read-only, lock-free access to a member's checkpoints and, after a clean shutdown, its store.
+
+A running member's store is never read, because LMDB's reader table does not work across process namespaces, and a hung
+reader would keep the member from reusing pages.
+"""
 
 from __future__ import annotations
 

@@ -1,6 +1,9 @@
 """Polls the member every second, even while the archiver is blocked on the object store or backing off.
 
 Polling provides the timestamps for archived changes, and lets the member know that its archiver is running.
+
+The member does not test the archiver's lock instead, because an archiver that started during the test would find the
+lock held and exit.
 """
 
 from __future__ import annotations

@@ -1,6 +1,9 @@
 """Defines the ``EtcdCluster`` spec.
 
 The CRD in charts/zetcd-crds documents and validates each field. A test checks that it matches this module.
+
+There are no fields for other Service types, network policies or users, because each takes only one object or command,
+and the pod labels are stable.
 """
 
 from __future__ import annotations

@@ -122,6 +122,7 @@ helm.sh/chart: {{ regexReplaceAll "[^A-Za-z0-9]+$" (printf "%s-%s" .Chart.Name .
 {{ mul (regexFind "^[0-9]+" . | atoi) (get (dict "Mi" 1 "Gi" 1024 "Ti" 1048576) (regexFind ".i$" .)) }}
 {{- end }}
 
+{{/* The advised volume is seven times the quota, but a default of one seventh would shrink the quota of existing stores. */}}
 {{- define "zetcd.quotaMebibytes" -}}
 {{ if .Values.quota -}}
 {{ include "zetcd.mebibytes" .Values.quota }}

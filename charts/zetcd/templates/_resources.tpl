@@ -49,6 +49,7 @@
 The chart 0.4.0 gave the sidecar the member's limits, 0.3.0 gave it none, and a quota can depend on either.
 So a running sidecar keeps what it has. A new one gets the limits wherever 0.3.0 could not have run.
 The quota is read last, because that needs a permission.
+Splitting the member's limit with the sidecar would fit any quota, but would take memory from every member and from proofs.
 */}}
 {{- define "zetcd.sidecarResources" -}}
 {{- $own := toJson .Values.backup.resources }}

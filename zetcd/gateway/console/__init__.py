@@ -5,6 +5,10 @@ How it works
     produced by `zetcd.health`. Its files are served by `zetcd.gateway.etcd.endpoints`. All URLs are relative and the
     route comes after the ``#``, so the console works behind a proxy under any path prefix.
 
+    Pages poll for updates, because browsers allow six connections per host across all tabs. Keys and leases are listed
+    with zetcd's own requests: etcd's ``Range`` would need one request per name of a level and permission for the entire
+    range, and its list of leases has no pages.
+
 Invariants
     - Keys, values, names and errors are only ever inserted as text nodes. All elements are created by ``dom.js``, and
       the content security policy blocks every API that parses HTML.

@@ -4,6 +4,9 @@ A probe is an empty batch that is encrypted, proposed, committed and acknowledge
 user, creates no revision or audit log line, and is supported by every release. The quota and the audit log are checked
 separately, without adding a log entry or raising an alarm.
 
+The listener is not tested by connecting to it. The kernel would accept the connection whatever the gateway's state, and
+the member has no client certificate to present.
+
 Invariants
     - Errors caused by the client do not count as write failures. These include invalid requests, missing permissions,
       exceeded limits and short deadlines.

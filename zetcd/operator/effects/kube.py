@@ -1,4 +1,8 @@
-"""A client for the Kubernetes apiserver that works with plain JSON objects."""
+"""A client for the Kubernetes apiserver that works with plain JSON objects.
+
+lightkube only loads the configuration and authenticates, because it has no preconditions on deletes. kopf stores its
+progress on the objects and includes no API client, and kubernetes-asyncio is much larger.
+"""
 
 from __future__ import annotations
 

@@ -164,7 +164,8 @@ def clear_fallback_sockets(spare: Path | None) -> None:
     """Remove leftover sockets from the fallback directory, if this user owns it. The caller must hold the lock.
 
     The patch for kubeadm's pod mounts a directory over ``<data-dir>/run``, and makes the hidden directory available
-    at this path. A socket that a killed member left there would make kubeadm's backup fail.
+    at this path. A socket that a killed member left there would make kubeadm's backup fail. A hook in the pod could
+    remove it too, but would fail after a change back to etcd's image, which has no shell.
     """
     with contextlib.suppress(OSError):
         if spare is not None and _is_own_directory(spare):
