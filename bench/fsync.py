@@ -1,4 +1,8 @@
-"""Measures put throughput against fsync latency. This is the README's benchmark, and needs neither root nor Go."""
+"""Measures put throughput against fsync latency. This is the README's benchmark, and needs neither root nor Go.
+
+A point is marked as limited by CPU if the machine, one of zetcd's actors or the native driver was more than 80% busy.
+Without Go, only zetcd is measured, over the native protocol, and the results cannot be published.
+"""
 
 from __future__ import annotations
 

@@ -1,4 +1,8 @@
-"""Generates resource growth tables and plots from soak test samples."""
+"""Generates resource growth tables and plots from soak test samples.
+
+There is no threshold for passing, so inspect the plot: a cache levels off once it is full, whereas a leak keeps
+growing.
+"""
 
 from __future__ import annotations
 

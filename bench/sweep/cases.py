@@ -1,4 +1,8 @@
-"""Defines the sweep cases and their command-line names."""
+"""Defines the sweep cases and their command-line names.
+
+A fault always affects member 0. A bandwidth limit also adds 1 ms to each disk request, and an IOPS limit adds 2 ms, or
+1 ms above 1,000 IOPS. Cache flushes are free, as on a disk with power-loss protection, unless the variant is ``flush``.
+"""
 
 from __future__ import annotations
 
@@ -11,7 +15,7 @@ HEALTHY = "healthy"
 KILL = "kill"
 #: The group of cases that the README shows.
 OVERVIEW = "overview"
-#: The group of cases that performance.md shows, which includes the README's.
+#: The group of cases that performance.md and bench/results show, which includes the README's.
 PUBLISHED = "published"
 #: The variant that multiplies the request rate, and its factor.
 SATURATED = "saturated"

@@ -5,6 +5,9 @@
  * another line, the device becomes healthy, serves the command UNDO, and exits. So no fault outlives its owner.
  *
  * The device has a volatile write cache: a power loss reverts every write since the last flush.
+ *
+ * dm-delay and dm-flakey need the device mapper, which many small virtual machines lack. A cgroup's io.max can limit
+ * rates, but cannot add latency or inject errors.
  */
 
 #define _GNU_SOURCE

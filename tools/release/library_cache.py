@@ -4,7 +4,7 @@
     KEY.json    the libraries of a whole build, keyed by everything that mypyc reads and by the C toolchain
 
 An entry never changes and appears atomically, so builds can share the directory without a lock.
-`docs/internals/build.md` explains why mypyc's own incremental mode is not used.
+`docs/internals/testing.md` explains why mypyc's own incremental mode is not used.
 """
 
 from __future__ import annotations

@@ -1,4 +1,4 @@
-"""Tests for the restrictions on compiled modules (see docs/internals/build.md).
+"""Tests for the restrictions on compiled modules (see docs/internals/testing.md).
 
 Use `make suite NAME=test-compiled` to test the compiled code itself.
 """
