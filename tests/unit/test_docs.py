@@ -36,7 +36,8 @@ SUITES = sorted([*ROOT.glob("tests/*/README.md"), *ROOT.glob("tests/simulation/*
 PAGES = {
     str(file.relative_to(ROOT)): file.read_text() for file in sorted(DOCS.rglob("*.md")) + SUITES
 }
-MARKDOWN = SUITES + sorted(
+MARKDOWN = [*SUITES, ROOT / "bench/results/README.md"]
+MARKDOWN += sorted(
     file
     for pattern in ("*.md", "docs/**/*.md", "protocol/**/*.md", "clients/*.md", "clients/*/*.md")
     for file in ROOT.glob(pattern)
