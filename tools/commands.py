@@ -23,19 +23,20 @@ _HEAD: Final = """# Commands
 `zetcdutl` works on snapshot files and on the files of a stopped member, as etcdutl does.
 Separate pages cover the [`zetcdctl`](zetcdctl-commands.md) client, the flags of [`zetcd etcd`](etcd-flags.md),
 and the [exit codes](../troubleshooting.md#exit-codes).
+A command's section begins with a usage line only if it takes arguments besides its options.
 """
 ZETCDCTL_FILE: Final = FILE.with_name("zetcdctl-commands.md")
 _ZETCDCTL_HEAD: Final = """# zetcdctl commands
 
 <!-- `python -m tools` writes this page from the commands' help. -->
 
-Every command accepts the [global options](#global-options).
+Every command accepts the [global options](#global-options), and has a usage line here only if it takes arguments.
 [zetcdctl.md](../coding/zetcdctl.md) explains endpoints, exit codes and the differences from etcdctl, and has examples.
 """
 #: This command takes etcd's flags, which are documented on a separate page.
 _WITHOUT_OPTIONS: Final = "zetcd etcd"
 #: An option that has the same help in at least this many commands is described only once.
-_COMMON_MIN: Final = 6
+_COMMON_MIN: Final = 3
 
 #: An option's flags and its help.
 Option = tuple[str, str]
@@ -44,17 +45,26 @@ Option = tuple[str, str]
 def text() -> str:
     """Return the page for `zetcd` and `zetcdutl`."""
     found = [*_contexts(main, "zetcd"), *_contexts(utl.root, "zetcdutl")]
-    counts = Counter(option for each in found for option in _options(each))
-    common = sorted(option for option, count in counts.items() if count >= _COMMON_MIN)
+    common = _common(found)
     note = "A command accepts only those common options that its section lists."
-    return f"{_page(_HEAD, found, common)}\n## Common options\n\n{note}\n\n{_table(common)}\n"
+    return f"{_page(_HEAD, found, common)}\n## Common options\n\n{note}\n\n{_list(common)}\n"
 
 
 def zetcdctl_text() -> str:
     """Return the page for `zetcdctl`."""
-    shared = _table(_options(click.Context(zetcdctl, None, "zetcdctl")))
+    shared = _list(_options(click.Context(zetcdctl, None, "zetcdctl")))
     page = _page(_ZETCDCTL_HEAD, list(_contexts(zetcdctl, "zetcdctl")), [])
     return f"{page}\n## Global options\n\n{shared}\n"
+
+
+def _common(found: list[click.Context]) -> list[Option]:
+    """Return the options to describe once. Of several meanings of the same flags, only the most frequent qualifies."""
+    counts = Counter(option for each in found for option in _options(each))
+    meanings: dict[str, str] = {}
+    for (flags, meaning), count in counts.most_common():
+        if count >= _COMMON_MIN and "required]" not in meaning:
+            meanings.setdefault(flags, meaning)
+    return sorted(meanings.items())
 
 
 def _index(found: list[click.Context]) -> str:
@@ -87,13 +97,21 @@ def _contexts(
 
 def _chapter(context: click.Context, common: list[Option]) -> str:
     command, path = context.command, context.command_path
-    usage = " ".join([path, *command.collect_usage_pieces(context)]).rstrip()
-    blocks = [f"## {path}", f"```\n{usage}\n```", _help(command)]
+    pieces = command.collect_usage_pieces(context)
+    arguments = " ".join(each for each in pieces if each != command.options_metavar).strip()
+    usage = f"```\n{path} {arguments}\n```" if arguments else ""
+    blocks = [f"## {path}", usage, _help(command)]
     options = _options(context) if path != _WITHOUT_OPTIONS else []
-    blocks.append(_table([each for each in options if each not in common]))
-    if named := [f"`{each[0]}`" for each in options if each in common]:
+    blocks.append(_list([each for each in options if each not in common]))
+    if named := [f"`{_short(each[0], common)}`" for each in options if each in common]:
         blocks.append(f"[Common options](#common-options): {', '.join(named)}.")
     return "\n\n".join(filter(None, blocks))
+
+
+def _short(flags: str, common: list[Option]) -> str:
+    """Return a common option's name, with its value only if another common option has the same name."""
+    name = flags.partition(" ")[0]
+    return name if sum(each.partition(" ")[0] == name for each, _ in common) == 1 else flags
 
 
 def _options(context: click.Context) -> list[Option]:
@@ -105,14 +123,13 @@ def _options(context: click.Context) -> list[Option]:
     return list(filter(None, records))
 
 
-def _table(options: list[Option]) -> str:
-    rows = [f"| `{_cell(flags)}` | {_cell(meaning)} |" for flags, meaning in options]
-    return "\n".join(["| Option | Meaning |", "| --- | --- |", *rows]) if rows else ""
+def _list(options: list[Option]) -> str:
+    return "\n".join(f"* `{flags}`: {_line(meaning)}" for flags, meaning in options)
 
 
 def _help(command: click.Command) -> str:
     return inspect.cleandoc(command.help or command.short_help or "").replace("\b\n", "")
 
 
-def _cell(words: str) -> str:
-    return " ".join(words.split()).replace("|", "\\|").replace("<", "\\<")
+def _line(words: str) -> str:
+    return " ".join(words.split()).replace("<", "\\<")

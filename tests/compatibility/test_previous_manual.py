@@ -40,7 +40,8 @@ def sections(page):
 
 
 def first_cells(text):
-    return " ".join(re.findall(r"(?m)^\| (`.+?`) \|", text))
+    """Return the names that begin the rows of a table or the items of a list."""
+    return " ".join(re.findall(r"(?m)^[|*] (`.+?`)(?: \||: )", text))
 
 
 def exists(name):
