@@ -1,5 +1,5 @@
 # Creates the Secrets that `tls.mode: Provided` requires, for a cluster named `main` in the `prod` namespace. See
-# docs/platforms.md. Peers and clients use separate CAs, because anyone with a certificate from the peer CA is
+# docs/kubernetes.md. Peers and clients use separate CAs, because anyone with a certificate from the peer CA is
 # trusted as a member. `rotationPolicy: Always` keeps a stolen key from fitting the next certificate.
 apiVersion: cert-manager.io/v1
 kind: Issuer

@@ -1,5 +1,5 @@
-# These values are documented in `zetcd manual kubernetes` and `zetcd manual platforms`. Unknown keys are rejected,
-# except for `enabled`, which a parent chart may set.
+# These values are documented in `zetcd manual kubernetes`. Unknown keys are rejected, except for `enabled`, which
+# a parent chart may set.
 
 # Base name for the chart's Kubernetes objects. Defaults to the release name, or to RELEASE-zetcd when used as a
 # subchart with `enabled` set. It cannot be changed after installation.
