@@ -21,7 +21,7 @@ Conflicts
     while still listed as a member in an older history, the bootstrap was probably accidental, so the member stops
     (`must_stop`). If a member discovers such an older history while its log is still empty, it does not bootstrap.
 
-See "Histories" in docs/internals/lost-disks.md for the rationale and limitations.
+See "Histories" in docs/internals/consensus.md for the rationale and limitations.
 """
 
 from __future__ import annotations

@@ -15,7 +15,7 @@ it (`recovery`).
 
 The ``admitted`` record is exact. The leader attaches it to every append until the peer has an entry that is newer than
 the record. The leader admits a log only once a majority of the other members have such an entry. The ``acknowledged``
-record is only a hint and may be stale. See "Old disks" in docs/internals/lost-disks.md for the safety argument.
+record is only a hint and may be stale. See "Old disks" in docs/internals/consensus.md for the safety argument.
 """
 
 from __future__ import annotations

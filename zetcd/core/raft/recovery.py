@@ -5,7 +5,7 @@ entries it acknowledged. If it were allowed to vote, it could help elect a leade
 new log therefore gets a random *log id* and starts out *recovering*. A recovering member accepts entries from a leader,
 but does not campaign, vote, acknowledge entries or confirm reads. Messages carry the log id as ``log_id`` and the
 recovering state as ``is_recovering``. Recovery completes in one of the following two ways; see
-"Why a new log is safe" in docs/internals/lost-disks.md for the argument.
+"Why a new log is safe" in docs/internals/consensus.md for the argument.
 
 Bootstrapping
     During bootstrap, the log contains only the list of initial members (the *founders*). The member queries every other

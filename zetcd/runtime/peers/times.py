@@ -1,7 +1,7 @@
 """Defines the timeouts for connections between members.
 
 The timeouts scale with ``election-timeout``, which administrators tune for their network. See
-docs/internals/network-times.md for a list of all network timeouts.
+"Network timeouts" in docs/internals/consensus.md for the rule that all timeouts follow.
 """
 
 from __future__ import annotations
