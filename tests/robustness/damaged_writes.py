@@ -42,7 +42,7 @@ from zetcd.runtime.lmdb.backend import LmdbBackend
 _DAMAGES_PER_STORE = 100
 _CPU_SECONDS_MAX = 10
 #: The "forgotten" state simulates keys that were written long ago. It is the only state in which a wrong result is
-#: tolerated ("Outdated pages" in docs/internals/repair.md).
+#: tolerated ("Outdated pages" in docs/internals/storage.md).
 _STATES = ("running", "stopped", "forgotten")
 
 
