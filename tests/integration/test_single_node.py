@@ -254,7 +254,7 @@ def _segment(node: Node) -> Path:
 
 
 def _batches(content: bytes) -> list[int]:
-    """Return the offset of each batch. See docs/internals/wal-format.md."""
+    """Return the offset of each batch. See docs/internals/formats.md."""
     return [at for at in range(512, len(content), 64) if content[at : at + 4] == b"zWB1"]
 
 

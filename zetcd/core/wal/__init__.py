@@ -29,7 +29,7 @@ Worked example
     synced, any of its sectors may be missing and read as zeros. Recovery then discards the batch, leaving entries 1 and
     2 with term 1. A bit flip in batch 1, on the other hand, is treated as corruption, because the presence of batch 2
     proves that batch 1 was durable. In that case, `zetcd.runtime.files.log_recovery` determines which parts of the log
-    can still be trusted. See `docs/internals/wal-format.md` for the byte-level layout of formats 1 to 3.
+    can still be trusted. See `docs/internals/formats.md` for the byte-level layout of formats 1 to 3.
 
     The log structure follows Raft §5.3 (overwriting a conflicting suffix) and §7 (replacing a prefix with a snapshot).
     The method for distinguishing torn writes from corruption is based on "Protocol-Aware Recovery"
