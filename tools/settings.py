@@ -50,7 +50,7 @@ _IMPORTANT: Final = {
     "listen-metrics-urls": "Set it so that Prometheus and health probes need no client certificate.",
     "apply.store-location": (
         'Set it to `"disk"` only if the store must stay out of memory. [A slow disk then delays '
-        "requests](../store-in-memory.md)."
+        "requests](../operations.md#the-store-in-memory)."
     ),
     "gateway.etcd-processes": "Raise it if the gateway uses a whole core and the machine has cores to spare.",
 }
