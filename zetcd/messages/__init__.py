@@ -36,7 +36,24 @@ Message routes (sender → receiver: messages)
     raft    → snapshot    CheckpointNeeded
     any actor ↔ supervisor  ActorReport, Drained; Shutdown, ActorGone
 
-    See `docs/internals/messages.md` for the ordering, durability and delivery guarantees of each message.
+Guarantees
+    These rules hold unless a message's docstring or its module's says otherwise.
+
+    Within a node, messages between two running actors arrive in order (`zetcd.runtime.mailbox`). They are lost only if
+    one of the two dies. Between members, any message can be lost or reordered (`raft`).
+
+    A message that announces a state replaces the previous one of its kind. It is repeated periodically, or sent again
+    in response to a restarted receiver's `Hello`.
+
+    If a request between actors or its response is lost, the client's call times out. For a write or a membership
+    change, the outcome is then unknown. Read indexes, and the proposals that a member makes for itself, are retried.
+
+    A client's requests are executed in any order, unless it waits for each response before it sends the next request.
+    Responses are matched by request id. The parts of a range response, and the messages of a watch stream, keep their
+    order.
+
+    The result of a write is sent only after its log entry is durable on a quorum. An entry that is reported as applied
+    is visible in LMDB, but the store itself is not synced. Other messages promise nothing about the disk.
 
 Worked example
     A request to set the key "a" to "1" is encoded as follows, not counting the 16-byte frame header:

@@ -6,7 +6,10 @@ from zetcd.messages.base import Message
 
 
 class StepAside(Message, frozen=True, tag=330):
-    """raft → gateways and apply, on each change: indicates whether clients should be sent to other members."""
+    """raft → gateways and apply, on each change: indicates whether clients should be sent to other members.
+
+    A restarted raft actor initially assumes that the member can keep its clients.
+    """
 
     #: A human-readable explanation of why this member cannot serve clients, or empty if clients can remain connected.
     reason: str

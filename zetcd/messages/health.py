@@ -321,6 +321,8 @@ class ClusterView(Message, frozen=True, tag=254):
     """A member's view of the cluster, used to compute the health verdict.
 
     The raft actor sends this message to the supervisor twice per second and also includes it in `RaftStatus`.
+
+    If none arrives for 3 s, the verdict becomes unknown.
     """
 
     cluster_id: int

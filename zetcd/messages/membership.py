@@ -28,7 +28,10 @@ class RunningVersions(Message, frozen=True, tag=249):
 
 
 class MemberTable(Message, frozen=True, tag=209):
-    """apply → raft and gateways, on `Hello` and after every change: lists the cluster members, sorted by id."""
+    """apply → raft and gateways, on `Hello` and after every change: lists the cluster members, sorted by id.
+
+    The raft actor passes it on to the wal actor, which until then sends its responses to peers through raft.
+    """
 
     members: tuple[Member, ...]
     #: The records of removed members, as of the time they were removed. Their ids are never reused.
@@ -85,7 +88,10 @@ class ChangeMemberRefused(Message, frozen=True, tag=216):
 
 
 class MemberChanged(Message, frozen=True, tag=217):
-    """apply → the originating gateway: reports that the requested membership change has been applied."""
+    """apply → the originating gateway: reports that the requested membership change has been applied.
+
+    It follows the `MemberTable` that includes the change.
+    """
 
     request_id: RequestID
     #: The member list after the change, sorted by id.
@@ -124,7 +130,10 @@ class MembersQuery(Message, frozen=True, tag=205):
 
 
 class MembersResponse(Message, frozen=True, tag=206):
-    """raft → the joining node: the response to `MembersQuery`."""
+    """raft → the joining node: the response to `MembersQuery`.
+
+    If several members respond, the response with the highest index wins.
+    """
 
     cluster_id: int
     #: The id of the responding member.

@@ -166,7 +166,10 @@ __all__ = [
 
 
 class PeerRejected(Message, frozen=True, tag=204):
-    """raft → raft (peer link): notifies another node that its messages are being rejected, and gives the reason."""
+    """raft → raft (peer link): notifies another node that its messages are being rejected, and gives the reason.
+
+    A removal is reported only once it is in the log, and again for as long as the removed member keeps sending.
+    """
 
     reason: str
     #: The error number from `zetcd.errors` that corresponds to the rejection, or 0 if there is none.

@@ -42,6 +42,8 @@ class Propose(Message, frozen=True, tag=171):
     """gateway or apply → raft: proposes data to be appended to the log.
 
     The proposer receives either a result from the apply actor or a `ProposeRefused` from the raft actor.
+
+    One proposal becomes one log entry. A proposer's messages are handled in order.
     """
 
     #: The batch id, which is unique within the sender's current incarnation.
@@ -80,6 +82,8 @@ class ApplyWait(Message, frozen=True, tag=175):
     """gateway → apply: requests a notification when ``index`` has been applied.
 
     This message is sent only if the store has not reached that index yet.
+
+    It is sent again after the apply actor restarts.
     """
 
     index: Index
@@ -94,7 +98,10 @@ class Defragment(Message, frozen=True, tag=231):
 
 
 class Defragmented(Message, frozen=True, tag=232):
-    """apply → gateway: the response to `Defragment`."""
+    """apply → gateway: the response to `Defragment`.
+
+    The new file is written but not synced. If the apply actor restarts instead, its `Hello` reveals the loss.
+    """
 
     request_id: int
     #: The reason why defragmentation failed, or empty on success.
@@ -121,7 +128,10 @@ class SnapshotRead(Message, frozen=True, tag=233):
 
 
 class SnapshotDrop(Message, frozen=True, tag=396):
-    """gateway → snapshot: deletes the snapshots of a call that has ended, or the one that a canceled request began."""
+    """gateway → snapshot: deletes the snapshots of a call that has ended, or the one that a canceled request began.
+
+    If this message is lost, a snapshot is deleted once it has been idle for a minute.
+    """
 
     call: int
     client_request_id: int = 0
@@ -130,7 +140,10 @@ class SnapshotDrop(Message, frozen=True, tag=396):
 
 
 class SnapshotPart(Message, frozen=True, tag=234):
-    """snapshot → gateway: the response to `SnapshotRead`."""
+    """snapshot → gateway: the response to `SnapshotRead`.
+
+    If the snapshot actor restarts instead, its `Hello` reveals the loss, and the client starts over.
+    """
 
     request_id: int
     snapshot_id: int
@@ -147,6 +160,9 @@ class StoreReplaced(Message, frozen=True, tag=230):
     """apply → store readers: signals that the store has moved to a new file and must be reopened.
 
     The contents of the store are unchanged.
+
+    It precedes any message about data that exists only in the new file. If it cannot be delivered, the apply actor
+    restarts, because the reader would keep using the old file.
     """
 
 
@@ -154,6 +170,8 @@ class ApplyReached(Message, frozen=True, tag=176):
     """apply → gateway: the response to `ApplyWait`.
 
     ``index`` is the current applied index, which is greater than or equal to the requested index.
+
+    The indexes ascend, and each message follows the results of the entries that it covers.
     """
 
     index: Index
@@ -167,6 +185,8 @@ class ApplyBusy(Message, frozen=True, tag=239):
     """apply → gateways: reports that the apply actor has started or finished a long-running entry.
 
     Health checks do not wait for long-running entries to finish.
+
+    A restarted apply actor is assumed not to be busy.
     """
 
     is_busy: bool
@@ -260,7 +280,10 @@ class RawProposalBatch(Message, frozen=True):
 
 
 class ApplyResults(Message, frozen=True, tag=177):
-    """apply → the origin of a batch: delivers one encoded response per request, in request order."""
+    """apply → the origin of a batch: delivers one encoded response per request, in request order.
+
+    Results are sent in log order.
+    """
 
     batch_id: RequestID
     #: The encoded responses. Each is a `UnaryResponse`, or an `ErrorBody` if its position is listed in ``errors``.
@@ -299,7 +322,10 @@ class LeaderQuery(Message, frozen=True, tag=179):
 
 
 class LeaderResponse(Message, frozen=True, tag=180):
-    """The response to `LeaderQuery` (leader's apply → raft → origin's raft → gateway)."""
+    """The response to `LeaderQuery` (leader's apply → raft → origin's raft → gateway).
+
+    It is sent only if the leader's term was confirmed and has not changed since.
+    """
 
     origin: Origin
     request_id: RequestID
@@ -311,7 +337,10 @@ class LeaderResponse(Message, frozen=True, tag=180):
 
 
 class LeaderInfo(Message, frozen=True, tag=181):
-    """raft → all actors on the node, on `Hello` and after every change: announces the current leader."""
+    """raft → all actors on the node, on `Hello` and after every change: announces the current leader.
+
+    Terms never decrease. The message is only a hint, and says nothing about what is durable.
+    """
 
     term: Term
     #: The leader's id, or 0 if no leader is known.

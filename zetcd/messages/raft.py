@@ -259,7 +259,10 @@ class PreVoteResp(Message, frozen=True, tag=132):
 
 
 class Vote(Message, frozen=True, tag=133):
-    """Requests a vote in ``term`` (Raft §5.2)."""
+    """Requests a vote in ``term`` (Raft §5.2).
+
+    It is sent only after the candidate's term and its vote for itself have been persisted.
+    """
 
     sender: NodeID
     to: NodeID
@@ -441,6 +444,8 @@ class BoundProposal(ForwardProposal, frozen=True, tag=130):
     """Forwards proposals that may be appended only in ``term``, so that their sender can safely repeat lost ones.
 
     This message has its own tag, because releases up to 0.8.0 must drop it. They would relay it to a later leader.
+
+    If it is lost, the proposals are repeated after the term changes, and otherwise time out with an unknown outcome.
     """
 
 

@@ -7,7 +7,10 @@ from zetcd.messages.base import ConfidentialMessage, Message
 
 
 class PasswordCheck(ConfidentialMessage, frozen=True, tag=242):
-    """gateway → password: checks a password against a hash. The response is `PasswordChecked`."""
+    """gateway → password: checks a password against a hash. The response is `PasswordChecked`.
+
+    Checks are served in turn by client address, and then by user. They are sent again after the actor restarts.
+    """
 
     #: The request id, which is unique within the sender's current incarnation.
     request_id: RequestID
@@ -34,7 +37,10 @@ class PasswordChecked(Message, frozen=True, tag=243):
 
 
 class PasswordHash(ConfidentialMessage, frozen=True, tag=244):
-    """gateway → password: hashes a new password for storage. The response is `PasswordHashed`."""
+    """gateway → password: hashes a new password for storage. The response is `PasswordHashed`.
+
+    It is handled before any waiting `PasswordCheck`, and is sent again after the actor restarts.
+    """
 
     #: The request id, which is unique within the sender's current incarnation. The id space is shared with
     #: `PasswordCheck`.
@@ -58,7 +64,10 @@ class PasswordHashed(ConfidentialMessage, frozen=True, tag=245):
 
 
 class AuditLines(Message, frozen=True, tag=246):
-    """gateway → audit: submits lines to the audit log. The gateway waits for `AuditWritten` before sending more."""
+    """gateway → audit: submits lines to the audit log. The gateway waits for `AuditWritten` before sending more.
+
+    The lines are sent again after the audit actor restarts.
+    """
 
     count: int
     #: One or more complete audit log lines.
@@ -66,7 +75,10 @@ class AuditLines(Message, frozen=True, tag=246):
 
 
 class AuditWritten(Message, frozen=True, tag=247):
-    """audit → gateway: the response to `AuditLines`, sent whether or not the write succeeded."""
+    """audit → gateway: the response to `AuditLines`, sent whether or not the write succeeded.
+
+    The lines are not synced. After a failure, they are counted as lost, or sent again if auditing is required.
+    """
 
     #: Whether the write failed, in which case none of the lines was written.
     has_failed: bool = False

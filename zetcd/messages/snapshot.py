@@ -41,6 +41,8 @@ class CheckpointMark(Message, frozen=True, tag=221):
     """snapshot → wal: reports that a checkpoint has been persisted.
 
     The wal actor records the checkpoint in the log as soon as the log reaches the checkpoint's index.
+
+    By then, the file has been synced and renamed, and its directory synced. Only one mark is outstanding at a time.
     """
 
     snapshot: SnapshotMetadata
@@ -61,6 +63,8 @@ class CheckpointsKept(Message, frozen=True, tag=235):
 
     Once the configured number of checkpoints have been created and recorded in the log, ``index`` is the index of the
     oldest checkpoint. Until then, ``index`` is 0 and the entire log must be retained.
+
+    A restarted wal actor deletes no segments until it has received this message and `LogRelease` again.
     """
 
     index: Index
@@ -94,6 +98,8 @@ class HistoryHold(Message, frozen=True, tag=214):
     """snapshot → apply: requests that key history from ``revision`` onward be kept for a checkpoint or snapshot.
 
     Subsequent compactions do not remove any data until the next `HistoryHold` arrives or the snapshot actor exits.
+
+    It is sent again after the apply actor restarts. A reader starts over if its history was compacted meanwhile.
     """
 
     #: The compact revision from which history must be retained, or None to release the hold.
@@ -117,6 +123,8 @@ class SnapshotFetch(Message, frozen=True, tag=224):
     """raft → snapshot: requests a download of the snapshot offered by the leader.
 
     No new download is started if the snapshot is already present or is being fetched.
+
+    An offer of a later term replaces an earlier one.
     """
 
     offer: InstallSnapshot
@@ -131,7 +139,10 @@ class SnapshotFetched(Message, frozen=True, tag=225):
 
 
 class SnapshotLoad(Message, frozen=True, tag=226):
-    """raft → apply: instructs the apply actor to load a snapshot before applying any later entries."""
+    """raft → apply: instructs the apply actor to load a snapshot before applying any later entries.
+
+    It precedes any `StorageApply` for those entries, and is sent only once the checkpoint and its mark are durable.
+    """
 
     snapshot: SnapshotMetadata
 
@@ -140,7 +151,10 @@ class SnapshotLoad(Message, frozen=True, tag=226):
 
 
 class SnapshotRequest(Message, frozen=True, tag=227):
-    """Receiver → sender: requests up to ``length_max`` bytes of a checkpoint, starting at ``offset``."""
+    """Receiver → sender: requests up to ``length_max`` bytes of a checkpoint, starting at ``offset``.
+
+    Several requests can be in flight. A lost one is repeated, and the transfer resumes where it stopped.
+    """
 
     cluster_id: int
     #: The id of the requesting member.

@@ -249,7 +249,10 @@ class StandbyQuery(Message, frozen=True, tag=304):
 
 
 class StandbyStatus(Message, frozen=True, tag=305):
-    """apply → local socket: returns the state after a `StandbyQuery`, `SwitchRequest` or `ReplayRequest`."""
+    """apply → local socket: returns the state after a `StandbyQuery`, `SwitchRequest` or `ReplayRequest`.
+
+    A change is durable on a quorum by then. Each request states what it expects, so a duplicate has no effect.
+    """
 
     outcome: Outcome
     #: A human-readable explanation of any outcome other than DONE.
@@ -297,6 +300,8 @@ class RoleChanged(Message, frozen=True, tag=308):
     """apply → gateways: announces the cluster's `StandbyRecord` if it differs from the default.
 
     This message is sent after every change. It is also sent in response to `Hello`, ahead of the member table.
+
+    The message with the highest index wins.
     """
 
     record: StandbyRecord

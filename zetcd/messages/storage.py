@@ -39,7 +39,11 @@ class StorageAppend(Message, frozen=True, tag=150):
 
 
 class Appended(Message, frozen=True, tag=151):
-    """wal → raft: reports that an fdatasync has completed, and returns the responses attached to its writes."""
+    """wal → raft: reports that an fdatasync has completed, and returns the responses attached to its writes.
+
+    Writes are reported in order, and everything appended so far is durable. A follower's wal actor may delay this
+    message by up to 40 ms, to report several syncs together.
+    """
 
     responses: tuple[PeerMessage, ...]
     #: The duration of the fdatasync call in microseconds, for use in status output and metrics.
@@ -49,7 +53,10 @@ class Appended(Message, frozen=True, tag=151):
 
 
 class StorageApply(Message, frozen=True, tag=152):
-    """raft → apply: delivers a run of consecutive committed entries, in log order."""
+    """raft → apply: delivers a run of consecutive committed entries, in log order.
+
+    After a restart of the apply actor, the entries that follow its `ApplyState` are sent again.
+    """
 
     entries: tuple[LogEntry, ...]
     #: The raft actor's commit index, used to compute the apply lag.
@@ -111,6 +118,8 @@ class WalState(Message, frozen=True, tag=156):
     """wal → raft, during resync: describes the log recovered from disk.
 
     The Raft core is initialized from this message and `ApplyState`.
+
+    All state that it reports is durable. The raft and wal actors restart together, so neither misses a message.
     """
 
     hard_state: HardState

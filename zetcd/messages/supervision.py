@@ -97,7 +97,10 @@ class Drained(Message, frozen=True, tag=202):
 
 
 class ActorGone(Message, frozen=True, tag=203):
-    """supervisor → actors: reports that a neighbour has died. The neighbour will send `Hello` when it restarts."""
+    """supervisor → actors: reports that a neighbour has died. The neighbour will send `Hello` when it restarts.
+
+    It usually arrives before that `Hello`, but not always.
+    """
 
     role: ActorRole
     instance: int

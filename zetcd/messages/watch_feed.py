@@ -52,7 +52,10 @@ class JoinsFragments(IntEnum):
 
 
 class WatchForward(Message, frozen=True, tag=191):
-    """gateway → watch: forwards a client's watch stream requests in the order in which they were received."""
+    """gateway → watch: forwards a client's watch stream requests in the order in which they were received.
+
+    Only credit may overtake other requests.
+    """
 
     session_id: int
     request: WatchRequest | WatchCredit
@@ -102,13 +105,19 @@ class WatchSessionClosed(Message, frozen=True, tag=192):
 
 
 class WatchConsumed(Message, frozen=True, tag=194):
-    """gateway → watch: reports how many response body bytes the gateway has read, so that more can be sent."""
+    """gateway → watch: reports how many response body bytes the gateway has read, so that more can be sent.
+
+    If either actor restarts, both count from 0 again.
+    """
 
     body_bytes: int
 
 
 class WatchRead(Message, frozen=True, tag=372):
-    """gateway → watch, only on a member with little memory: reports which responses have left that memory."""
+    """gateway → watch, only on a member with little memory: reports which responses have left that memory.
+
+    The first message announces the budget to a new watch actor, before any stream.
+    """
 
     #: The gateway's budget for unread responses.
     budget_bytes: int
@@ -135,7 +144,10 @@ class WatchDelivery(Message, frozen=True, tag=193):
 
 
 class WatchPositions(Message, frozen=True, tag=332):
-    """watch → gateway, periodically: lists streams whose watchers have been sent all events up to ``revision``."""
+    """watch → gateway, periodically: lists streams whose watchers have been sent all events up to ``revision``.
+
+    It is skipped while the pipe is full, and applies only to streams whose sequence number matches.
+    """
 
     revision: Revision
     compact_revision: Revision
