@@ -58,7 +58,7 @@ MODULES: Final = {
 
 #: Low-priority actors, which get about a third of the normal CPU share on a busy core. Their work, such as checking
 #: passwords and copying the store, is CPU-intensive but not urgent. They do not preempt other processes when they
-#: wake up ("CPU priorities" in docs/internals/processes.md).
+#: wake up ("CPU priorities" in docs/internals/slow-disks.md).
 _LOW_PRIORITY: Final = frozenset({ActorRole.PASSWORD, ActorRole.SNAPSHOT})
 _LOW_PRIORITY_NICE: Final = 5
 
