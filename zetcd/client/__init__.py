@@ -50,9 +50,6 @@ Recipes
     not already exist, and attaches it to the lease of a `LeaseSession`. The contender with the oldest key holds the
     lock or wins the election. The key's create revision serves as the fencing token, and should be passed to the
     resource that the lock protects.
-
-Limits
-    REDIRECT frames are ignored.
 """
 
 from __future__ import annotations

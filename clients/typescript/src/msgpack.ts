@@ -1,6 +1,6 @@
 /**
  * The subset of MessagePack that the protocol uses: arrays, integers, byte strings, text strings, booleans and nil.
- * docs/internals/client-libraries.md explains why the client does not use a library.
+ * docs/internals/serving.md explains why the client does not use a library.
  */
 
 const INT64_MIN = -(2n ** 63n);

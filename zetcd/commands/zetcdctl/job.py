@@ -1,6 +1,6 @@
 """Runs the program of ``zetcdctl lock``, and waits for all of its work if the command is stopped.
 
-docs/internals/client-libraries.md gives the reasons for this design.
+See "Jobs under a lock" in docs/internals/serving.md for the reasons for this design.
 """
 
 from __future__ import annotations

@@ -2,7 +2,7 @@
 
 It has its own process group, so that it survives a signal to zetcdctl's. Another process, the witness, stays in that
 group, and tells which signals were sent to it. Both block all signals.
-docs/internals/client-libraries.md gives the reasons for this design.
+See "Jobs under a lock" in docs/internals/serving.md for the reasons for this design.
 """
 
 from __future__ import annotations
