@@ -1,4 +1,4 @@
-# Alerting rules for Prometheus. docs/monitoring.md explains each alert and how to respond to it.
+# Alerting rules for Prometheus. docs/monitoring.md says how to respond to each alert.
 # The rules expect the scrape job to be named zetcd.
 
 groups:

@@ -34,9 +34,7 @@ FOLDER = ROOT / "build" / "console-pictures"
 #: The screenshots used in the README and the manual.
 PUBLISHED = {
     "overview-wide-light": "console-overview",
-    "member-down-wide-light": "console-member-down",
     "key-wide-light": "console-key",
-    "conflict-wide-light": "console-conflict",
 }
 KEY = "config/ledger/production/limits.json"
 LIMITS = {"rate_per_second": 250, "burst": 40, "timeout_ms": 800, "retry": {"attempts": 5}}

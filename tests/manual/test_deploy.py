@@ -70,7 +70,7 @@ def test_every_metric_that_is_looked_at_exists(name: str) -> None:
     assert sorted(named - known) == []
 
 
-def test_the_manual_says_what_each_alert_means() -> None:
+def test_the_manual_says_what_to_do_about_each_alert() -> None:
     alerts = re.findall(r"alert: (\w+)", (DEPLOY / "alerts.yml").read_text())
     manual = (DEPLOY.parent / "docs/monitoring.md").read_text()
     assert alerts == re.findall(r"^\| `(Zetcd\w+)` \|", manual, re.MULTILINE)
