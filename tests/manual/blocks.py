@@ -18,7 +18,6 @@ DOCS = Path(__file__).parents[2] / "docs"
 #: of a page's chapters that are not listed here or in `TYPED_ELSEWHERE`.
 RUNBOOKS = (
     ("monitoring.md", None),
-    ("snapshots.md", None),
     ("backups.md", None),
     ("backups.md", "Restore everything"),
     ("operations.md", None),
