@@ -16,7 +16,7 @@ from zetcd.messages.request_text import printable
 
 REPAIRING: Final = codes.MEMBER_REPAIRING
 _RUNBOOK: Final = '"Damaged data" in `zetcd manual troubleshooting`'
-_SHARED_DAMAGE: Final = '"Damage in every member" in `zetcd manual earlier-releases`'
+_SHARED_DAMAGE: Final = '"Damage in every member" in `zetcd manual upgrade`'
 
 
 def is_repairing(member: MemberHealth, roster: Roster) -> bool:
