@@ -1,6 +1,6 @@
 """Generates the tables in docs/reference/protocol.md and docs/reference/protocol-bodies.md from schema.json.
 
-The script replaces the frame type, request and error tables, as well as the section for each message and enumeration.
+The script replaces the frame type and error tables, as well as the section for each message and enumeration.
 """
 
 from __future__ import annotations
@@ -8,7 +8,6 @@ from __future__ import annotations
 import json
 import re
 from collections.abc import Iterable
-from functools import cache
 from pathlib import Path
 from typing import Any, Final
 
@@ -16,19 +15,13 @@ SCHEMA: Final = json.loads((Path(__file__).parent / "schema.json").read_text())
 FILE: Final = Path(__file__).parents[1] / "docs/reference/protocol.md"
 BODIES_FILE: Final = FILE.with_name("protocol-bodies.md")
 _MESSAGES: Final = SCHEMA["messages"]
-_SECTION: Final = re.compile(r"^#### (\w+)\n.*?(?=^#{2,4} |\Z)", re.MULTILINE | re.DOTALL)
-#: Matches text that may refer to a numbered heading, such as "6.2", "see 12" or "error catalogue".
-_REFERENCE: Final = re.compile(
-    r"(?<=[ (])\d+\.\d+\b(?!\.\d)|(?<=see )\d+|error catalogue|Retry class"
-)
-#: The first field of every response, which the page's introduction describes once.
-_HEADER_ROW: Final = (
-    1,
-    "`header`",
-    "[ResponseHeader](#responseheader)",
-    "required",
-    "The response header.",
-)
+_SECTION: Final = re.compile(r"^### (\w+)\n.*?(?=^#{2,3} |\Z)", re.MULTILINE | re.DOTALL)
+#: Matches a quoted heading of the specification.
+_REFERENCE: Final = re.compile(r'"([^"]+)" in the specification')
+#: The page's introduction says once that every response starts with a header, and what the usual defaults are.
+_HEADER_ABOUT: Final = "The response header."
+_USUAL_DEFAULTS: Final = (0, False, "", [], None)
+_REQUESTS: Final = {each["request"]: each for each in SCHEMA["requests"]}
 
 Rows = Iterable[tuple[object, ...]]
 
@@ -36,10 +29,8 @@ Rows = Iterable[tuple[object, ...]]
 def text() -> str:
     """Return the text of the specification, with its tables regenerated from the schema."""
     document = FILE.read_text()
-    frames = _table("type | name | sent by | request id | body", _frames())
     for table in (
-        _linked(frames, FILE),
-        _table("REQ | RES | etcd's RPC | path", _requests()),
+        _table("type | name | sent by | request id | body", _frames()),
         _table("number | gRPC code | retry | text", _errors()),
     ):
         start = document.index(table.splitlines()[0])
@@ -52,30 +43,16 @@ def bodies_text() -> str:
     document = BODIES_FILE.read_text()
     unplaced = {*_MESSAGES, *SCHEMA["enums"]} ^ set(_SECTION.findall(document))
     assert not unplaced, f"each needs a heading and an entry in the schema: {sorted(unplaced)}"
-    written = _SECTION.sub(lambda found: _linked(_section(found[1]), BODIES_FILE), document)
+    written = _SECTION.sub(
+        lambda found: _REFERENCE.sub(_link_to_heading, _section(found[1])), document
+    )
     return written.rstrip() + "\n"
 
 
-def _linked(words: str, page: Path) -> str:
-    """Convert each heading reference in ``words`` to a link relative to ``page``."""
-    links = _links(page)
-    return _REFERENCE.sub(lambda found: links.get(found[0], found[0]), words)
-
-
-@cache
-def _links(page: Path) -> dict[str, str]:
-    targets = {
-        "error catalogue": (FILE, "8-error-catalogue"),
-        "Retry class": (FILE, "81-retry-classes"),
-    }
-    for file in (FILE, BODIES_FILE):
-        for heading in re.findall(r"^###? (\d.*)$", file.read_text(), re.MULTILINE):
-            anchor = re.sub(r"[^\w -]", "", heading.lower()).replace(" ", "-")
-            targets[heading.split()[0]] = file, anchor
-    return {
-        words: f"[{words}]({'' if file == page else file.name}#{anchor})"
-        for words, (file, anchor) in targets.items()
-    }
+def _link_to_heading(reference: re.Match[str]) -> str:
+    title = reference[1]
+    assert f"# {title}\n" in FILE.read_text(), f"the specification has no heading {title!r}"
+    return f"[{title}]({FILE.name}#{title.lower().replace(' ', '-')})"
 
 
 def _table(head: str, rows: Rows) -> str:
@@ -99,45 +76,50 @@ def _frames() -> Rows:
         yield frame["type"], frame["name"], sender, frame["request_id"], body
 
 
-def _requests() -> Rows:
-    for each in SCHEMA["requests"]:
-        pair = (f"{_MESSAGES[name]['tag']} {name}" for name in (each["request"], each["response"]))
-        yield *pair, each["etcd"] or "none", each["path"]
-
-
 def _errors() -> Rows:
-    codes = {number: name for name, number in SCHEMA["codes"].items()}
     classes = {number: name for name, number in SCHEMA["protocol"]["retry_classes"].items()}
     for each in SCHEMA["errors"]:
-        code = f"{each['code']} {codes[each['code']]}"
-        yield each["number"], code, classes[each["retry"]], f"`{each['text']}`"
+        yield each["number"], each["code"], classes[each["retry"]], f"`{each['text']}`"
 
 
 def _section(name: str) -> str:
     if name in _MESSAGES:
         described = _MESSAGES[name]
-        lead = f"Tag {described['tag']}. " if described["tag"] else "Untagged. "
-        fields = [row for row in _fields(described) if row != _HEADER_ROW]
-        table = _table("# | field | type | default | meaning", fields)
-        if not fields:
-            table = (
-                "It has only the header." if described["fields"] else "This message has no fields."
-            )
+        # The request's section already links to its response.
+        about = re.sub(r"^The response to an? \w+Request\. ?", "", described["about"])
+        lead, items = f"{_identity(name)}. {about}", _fields(described)
     else:
-        described, lead = SCHEMA["enums"][name], ""
-        meanings = described.get("meanings", {})
-        rows = (
-            (value, f"`{key}`", meanings.get(key, "")) for key, value in described["values"].items()
-        )
-        table = _table("value | name | meaning", rows)
-    return f"#### {name}\n\n{lead}{described['about']}\n\n{table}\n\n"
+        described = SCHEMA["enums"][name]
+        lead, meanings = described["about"], described.get("meanings", {})
+        items = [
+            f"{value}. `{key}`" + (f": {meanings[key]}" if key in meanings else "")
+            for key, value in described["values"].items()
+        ]
+    parts = (f"### {name}", lead.rstrip(), "\n".join(items))
+    return "".join(f"{part}\n\n" for part in parts if part)
 
 
-def _fields(message: dict[str, Any]) -> Rows:
-    for number, field in enumerate(message["fields"], 1 if message["tag"] else 0):
-        default = json.dumps(field["default"]) if "default" in field else "required"
-        default = {"null": "nil", '""': "empty", "[]": "empty"}.get(default, default)
-        yield number, f"`{field['name']}`", _type(field["type"]), default, field["about"]
+def _identity(name: str) -> str:
+    """Return a message's tag and, for a request, its response, its RPC in etcd and its path."""
+    tag = _MESSAGES[name]["tag"]
+    words = f"Tag {tag}" if tag else "Untagged"
+    if request := _REQUESTS.get(name):
+        rpc = f", etcd's {request['etcd']}" if request["etcd"] else ""
+        words += f"{rpc}, answered by {_link(request['response'])}. Path: *{request['path']}*"
+    return words
+
+
+def _fields(message: dict[str, Any]) -> list[str]:
+    items = []
+    for position, field in enumerate(message["fields"], 1 if message["tag"] else 0):
+        kind = _type(field["type"])
+        if "default" not in field:
+            kind += ", required"
+        elif field["default"] not in _USUAL_DEFAULTS:
+            kind += f", default {json.dumps(field['default'])}"
+        if field["about"] != _HEADER_ABOUT:
+            items.append(f"{position}. `{field['name']}` ({kind}): {field['about']}")
+    return items
 
 
 def _type(kind: str | dict[str, Any]) -> str:

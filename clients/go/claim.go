@@ -12,7 +12,7 @@ const sweepInterval = 2 * time.Second
 // claim tracks the single key that a lease uses for a given lock name. Only one lock attempt or cleanup may use the
 // key at a time. A claim is guarded by Lease.mu.
 //
-// See section 15.5 of the protocol specification for the rules.
+// See "Locks and elections" in the protocol specification for the rules.
 type claim struct {
 	lease *Lease
 	key   string

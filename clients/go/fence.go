@@ -11,7 +11,7 @@ const featureFence = "fence"
 
 // fences prevents a client's abandoned writes from being applied later. It is guarded by Client.mu.
 //
-// See section 15.6 of the protocol specification for the rules.
+// See "Fencing writes" in the protocol specification for the rules.
 type fences struct {
 	// pending holds the fence requests that have not been acknowledged yet, one per session.
 	pending []FenceRequest

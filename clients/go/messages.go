@@ -249,7 +249,7 @@ func (m *AuthStatusResponse) walk(c *coder) {
 type AuthenticateRequest struct {
 	// The user name.
 	Name string
-	// The password, in plaintext; see 12 (Security considerations).
+	// The password, in plaintext. See "Security" in the specification.
 	Password string
 }
 
@@ -320,7 +320,7 @@ func (m *ChildSize) walk(c *coder) {
 	c.int(&m.HistoryBytes)
 }
 
-// ChildrenRequest: lists the immediate children of a key prefix, omitting keys that the caller is not permitted to read. Added in zetcd 0.3.0.
+// ChildrenRequest: lists the immediate children of a key prefix, omitting keys that the caller is not permitted to read.
 type ChildrenRequest struct {
 	// The prefix to list, or empty for the entire keyspace.
 	Prefix []byte
@@ -497,7 +497,7 @@ func (m *DeleteRangeResponse) walk(c *coder) {
 	list(c, &m.PrevKVs, part)
 }
 
-// DowngradeRequest: prepares the cluster for a rollback to the previous release, or cancels the preparation. Added in zetcd 0.4.0.
+// DowngradeRequest: prepares the cluster for a rollback to the previous release, or cancels the preparation.
 type DowngradeRequest struct {
 	// The operation to perform.
 	Action DowngradeAction
@@ -569,7 +569,7 @@ func (m *Event) walk(c *coder) {
 	optional(c, &m.PrevKV)
 }
 
-// FenceRequest: prevents a session's outstanding writes, up to a given request id, from being executed later. Added in zetcd 0.3.0.
+// FenceRequest: prevents a session's outstanding writes, up to a given request id, from being executed later.
 type FenceRequest struct {
 	// The secret from the WELCOME frame of the session that sent the writes.
 	FenceSecret []byte
@@ -677,7 +677,7 @@ func (m *HashKVResponse) walk(c *coder) {
 	c.int(&m.HashRevision)
 }
 
-// HealthRequest: returns the responding member's verdict on cluster health. Does not require a leader or authentication. Added in zetcd 0.3.0.
+// HealthRequest: returns the responding member's verdict on cluster health. Does not require a leader or authentication.
 type HealthRequest struct {
 }
 
@@ -704,7 +704,7 @@ func (m *HealthResponse) walk(c *coder) {
 	list(c, &m.Removed, part)
 }
 
-// HistoryRequest: lists the changes made to a key, newest first. Added in zetcd 0.3.0.
+// HistoryRequest: lists the changes made to a key, newest first.
 type HistoryRequest struct {
 	// The key to look up. Must not be empty.
 	Key []byte
@@ -887,7 +887,7 @@ func (m *LeaseLeasesResponse) walk(c *coder) {
 	list(c, &m.Leases, (*coder).int)
 }
 
-// LeasePageRequest: lists leases in id order, each with the first few attached keys that the caller is permitted to read. Added in zetcd 0.3.0.
+// LeasePageRequest: lists leases in id order, each with the first few attached keys that the caller is permitted to read.
 type LeasePageRequest struct {
 	// The lease id at which the page starts. Negative ids sort after positive ids.
 	Start int64
@@ -1055,7 +1055,7 @@ func (m *LimitListResponse) walk(c *coder) {
 	list(c, &m.Limits, part)
 }
 
-// LimitSetRequest: sets the limit for a user or prefix, replacing any existing limit. See section 5.9.
+// LimitSetRequest: sets the limit for a user or prefix, replacing any existing limit. See "Limits of users and prefixes" in the specification.
 type LimitSetRequest struct {
 	// The new limit. If all of its numeric fields are 0, the existing limit is removed.
 	Limit Limit
@@ -1331,7 +1331,7 @@ func (m *MoveLeaderResponse) walk(c *coder) {
 	c.message(&m.Header)
 }
 
-// OverviewRequest: returns the responding member's health verdict, the status of each member's processes, and chart data for the last hour. Does not require a leader. Added in zetcd 0.3.0.
+// OverviewRequest: returns the responding member's health verdict, the status of each member's processes, and chart data for the last hour. Does not require a leader.
 type OverviewRequest struct {
 	// A Unix time in seconds. Only chart data points after this time are returned.
 	Since int64
@@ -1347,7 +1347,7 @@ func (m *OverviewRequest) walk(c *coder) {
 type OverviewResponse struct {
 	// The response header.
 	Header ResponseHeader
-	// The overview, as a JSON object. See docs/reference/console-api.md for its fields. If authentication is enabled and the caller has not logged in, it contains only the verdict.
+	// The overview, as a JSON object. See docs/reference/etcd-compatibility.md for its fields. If authentication is enabled and the caller has not logged in, it contains only the verdict.
 	Overview string
 }
 
@@ -1418,7 +1418,7 @@ func (m *PutResponse) walk(c *coder) {
 	optional(c, &m.PrevKV)
 }
 
-// PutTTLRequest: writes a single key and attaches it to its own lease. See section 5.8.
+// PutTTLRequest: writes a single key and attaches it to its own lease. See "Puts with a time to live" in the specification.
 type PutTTLRequest struct {
 	// The key to write. Must not be empty.
 	Key []byte
@@ -1470,7 +1470,7 @@ func (m *PutTTLResponse) walk(c *coder) {
 type RangeRequest struct {
 	// The key to read, or the first key in the range.
 	Key []byte
-	// The exclusive end of the range. Leave it empty to select only `key`, or use a single zero byte to select all keys from `key` onward. See section 7.2.
+	// The exclusive end of the range. Leave it empty to select only `key`, or use a single zero byte to select all keys from `key` onward. See "Put and get" in the specification.
 	RangeEnd []byte
 	// The maximum number of keys to return. If 0 or negative, there is no limit.
 	Limit int64
@@ -1706,7 +1706,7 @@ func (m *RoleRevokePermissionResponse) walk(c *coder) {
 	c.message(&m.Header)
 }
 
-// SearchRequest: searches for keys that contain a substring, omitting keys that the caller is not permitted to read. Added in zetcd 0.4.0.
+// SearchRequest: searches for keys that contain a substring, omitting keys that the caller is not permitted to read.
 type SearchRequest struct {
 	// The prefix to search under, or empty for the entire keyspace.
 	Prefix []byte
@@ -1760,7 +1760,7 @@ func (m *SearchResponse) walk(c *coder) {
 	c.int(&m.KeysLeft)
 }
 
-// SizesRequest: returns the key count and size of each child of a prefix, counting only keys that the caller is permitted to read. Added in zetcd 0.4.0.
+// SizesRequest: returns the key count and size of each child of a prefix, counting only keys that the caller is permitted to read.
 type SizesRequest struct {
 	// The prefix to measure, or empty for the entire keyspace.
 	Prefix []byte
@@ -1904,7 +1904,7 @@ func (m *StatusResponse) walk(c *coder) {
 	c.int(&m.DBSizeQuota)
 }
 
-// TopRequest: reports which clients have used the cluster in the last minute. Restricted to administrators. Does not require a leader. Added in zetcd 0.4.0.
+// TopRequest: reports which clients have used the cluster in the last minute. Restricted to administrators. Does not require a leader.
 type TopRequest struct {
 }
 
@@ -2203,7 +2203,7 @@ type watchCreateRequest struct {
 	WatchID int64
 	// If true, the server may split large responses into fragments.
 	Fragment bool
-	// If true, the stream is closed when the member has no leader. See section 6.6.
+	// If true, the stream is closed when the member has no leader. See "Without a leader" in the specification.
 	NeedLeader bool
 }
 
@@ -2222,7 +2222,7 @@ func (m *watchCreateRequest) walk(c *coder) {
 	c.bool(&m.NeedLeader)
 }
 
-// watchCredit: grants the server additional flow-control credit on a watch stream. See section 6.4 for a stream's initial credit.
+// watchCredit: grants the server additional flow-control credit on a watch stream. See "Watch and resume" in the specification for a stream's initial credit.
 type watchCredit struct {
 	// The id of the watch stream. Must match the frame's request id.
 	StreamID uint64
@@ -2256,7 +2256,7 @@ func (m *watchProgressRequest) walk(c *coder) {
 type WatchResponse struct {
 	// The response header.
 	Header ResponseHeader
-	// The message's sequence number within the stream, starting at 1. A gap means that messages were lost, in which case the client should reconnect and resume each watcher by revision. See section 6.5.
+	// The message's sequence number within the stream, starting at 1. A gap means that messages were lost, in which case the client should reconnect and resume each watcher by revision. See "Watch and resume" in the specification.
 	Sequence int64
 	// The id of the watcher. It is -1 in a progress notification for the entire stream, and in the response to a rejected create request.
 	WatchID int64
@@ -2266,7 +2266,7 @@ type WatchResponse struct {
 	Canceled bool
 	// If nonzero, the history that the watcher needs has been compacted. A new watcher can start from this revision.
 	CompactRevision int64
-	// The reason the watcher was canceled. See section 6.2.
+	// The reason the watcher was canceled. See "Watchers" in the specification.
 	CancelReason string
 	// Whether more fragments of the same revision will follow.
 	Fragment bool

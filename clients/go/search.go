@@ -9,7 +9,7 @@ const (
 	featureLeaderless = "leaderless"
 )
 
-// startSearch handles REDIRECT (protocol section 15.2).
+// startSearch handles REDIRECT (see "Leaving a live member" in the protocol).
 func (s *session) startSearch() {
 	if !s.isSearching {
 		s.isSearching = true

@@ -52,7 +52,8 @@ type session struct {
 	wake    chan struct{} // tells the writer that there is something
 	drained chan struct{} // closed, and made anew, when unsent was too long and no longer is
 
-	// State used to decide when to switch away from a member that is still alive (protocol section 15.2).
+	// State used to decide when to switch away from a member that is still alive.
+	// See "Leaving a live member" in the protocol.
 	readyAt     time.Time
 	lastAnswer  time.Time
 	writtenAt   time.Time

@@ -145,7 +145,7 @@ def raw(node: Node) -> Iterator[RawClient]:
 def test_a_negative_vector_meets_what_it_says(raw: RawClient, vector: dict[str, Any]) -> None:
     """Send an invalid test vector over a real socket, and check the error and whether the session survives.
 
-    See sections 11 and 14 of docs/reference/protocol.md.
+    See "Malformed input" and "Conformance" in docs/reference/protocol.md.
     """
     if vector["session"]:
         raw.hello()
@@ -214,7 +214,7 @@ def test_random_bodies_end_no_process(raw: RawClient) -> None:
 def test_a_flood_without_reading_ends_that_session_only(raw: RawClient) -> None:
     """The server limits the resources used by a client that never reads its responses.
 
-    See section 9 of docs/reference/protocol.md.
+    See "Limits" in docs/reference/protocol.md.
     """
     raw.hello()
     for number in range(1, 20_001):

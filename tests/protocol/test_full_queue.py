@@ -1,6 +1,6 @@
 """Tests that the Python client's receive queue is bounded and that libzmq does not abort when it fills up.
 
-See docs/reference/protocol.md, section 2.3.
+See docs/reference/protocol.md, "The receive queue of libzmq".
 """
 
 from __future__ import annotations

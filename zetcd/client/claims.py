@@ -1,4 +1,6 @@
-"""Tracks a lease's locks and elections, and any keys that still need cleanup (docs/reference/protocol.md, 15.5).
+"""Tracks a lease's locks and elections, and any keys that still need cleanup.
+
+See docs/reference/protocol.md, "Locks and elections".
 
 Invariants
     - A key is only deleted if its create revision matches a known value.

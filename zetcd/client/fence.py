@@ -1,6 +1,6 @@
 """Tracks the fence that prevents unacknowledged writes from being applied later.
 
-See docs/reference/protocol.md, section 15.6.
+See docs/reference/protocol.md, "Fencing writes".
 
 A write that received no response may still be executed. Subsequent writes and linearizable reads are held back until
 the cluster guarantees that this can no longer happen. Unacknowledged writes are retained until their deadlines, and are

@@ -24,7 +24,7 @@ RENEW_SHARE: Final = 1 / 3
 #: The delay before retrying a failed lease renewal, in seconds.
 RENEW_RETRY_SECONDS: Final = 0.5
 
-#: Every client must accept frames up to this size (see docs/reference/protocol.md, section 9).
+#: Every client must accept frames up to this size (see docs/reference/protocol.md, "Limits").
 _FRAME_BYTES_MIN: Final = 4 << 20
 
 _HOST_AND_PORT: Final = re.compile(

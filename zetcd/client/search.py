@@ -1,6 +1,6 @@
 """Looks for a member that has a leader, on a second connection, while the session's own member has none.
 
-See docs/reference/protocol.md, section 15.2. Nothing here blocks, and the session's timer drives each step.
+See docs/reference/protocol.md, "Leaving a live member". Nothing here blocks, and the session's timer drives each step.
 """
 
 from __future__ import annotations

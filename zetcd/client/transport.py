@@ -212,11 +212,14 @@ def not_connected(detail: str) -> bytes:
 def queue_limit(read: int, owed: int) -> int:
     """Return the receive queue limit (RCVHWM) to use for the next `LIMIT_STEP` frames.
 
-    See docs/reference/protocol.md, section 2.3.
+    See docs/reference/protocol.md, "The receive queue of libzmq".
 
     libzmq can abort when it resumes reading from a connection whose queue was full. Reading resumes once the number of
     frames read reaches half the limit. The returned limit prevents reading from resuming within the next `LIMIT_STEP`
     frames.
+
+    Because reading never resumes, the ``read`` frames count toward the limit too. ``owed`` is the highest number of
+    frames that this connection has expected: one per unanswered request, and the initial credit of each watch stream.
     """
     end = read + LIMIT_STEP
     limit = end + _SPARE_FRAMES + min(owed, _EXPECTED_FRAMES_MAX)

@@ -408,7 +408,6 @@ typedef struct zetcd_limit_use zetcd_limit_use;
 
 /**
  * Prevents a session's outstanding writes, up to a given request id, from being executed later.
- * Added in zetcd 0.3.0.
  */
 struct zetcd_fence_request {
     /** The secret from the WELCOME frame of the session that sent the writes. */
@@ -482,7 +481,7 @@ struct zetcd_range_request {
     zetcd_bytes key;
     /**
      * The exclusive end of the range. Leave it empty to select only key, or use a single zero byte
-     * to select all keys from key onward. See section 7.2.
+     * to select all keys from key onward. See "Put and get" in the specification.
      */
     zetcd_bytes range_end;
     /** The maximum number of keys to return. If 0 or negative, there is no limit. */
@@ -557,7 +556,10 @@ struct zetcd_put_response {
     const zetcd_key_value *prev_kv;
 };
 
-/** Writes a single key and attaches it to its own lease. See section 5.8. */
+/**
+ * Writes a single key and attaches it to its own lease. See "Puts with a time to live" in the
+ * specification.
+ */
 struct zetcd_put_ttl_request {
     /** The key to write. Must not be empty. */
     zetcd_bytes key;
@@ -821,7 +823,10 @@ struct zetcd_watch_create_request {
     int64_t watch_id;
     /** If true, the server may split large responses into fragments. */
     bool fragment;
-    /** If true, the stream is closed when the member has no leader. See section 6.6. */
+    /**
+     * If true, the stream is closed when the member has no leader. See "Without a leader" in the
+     * specification.
+     */
     bool need_leader;
 };
 
@@ -832,7 +837,7 @@ struct zetcd_watch_response {
     /**
      * The message's sequence number within the stream, starting at 1. A gap means that messages
      * were lost, in which case the client should reconnect and resume each watcher by revision.
-     * See section 6.5.
+     * See "Watch and resume" in the specification.
      */
     int64_t sequence;
     /**
@@ -852,7 +857,7 @@ struct zetcd_watch_response {
      * from this revision.
      */
     int64_t compact_revision;
-    /** The reason the watcher was canceled. See section 6.2. */
+    /** The reason the watcher was canceled. See "Watchers" in the specification. */
     zetcd_bytes cancel_reason;
     /** Whether more fragments of the same revision will follow. */
     bool fragment;
@@ -1037,7 +1042,7 @@ struct zetcd_status_response {
 
 /**
  * Returns the responding member's verdict on cluster health. Does not require a leader or
- * authentication. Added in zetcd 0.3.0.
+ * authentication.
  */
 struct zetcd_health_request {
     /** Nothing: C wants a field. */
@@ -1060,7 +1065,7 @@ struct zetcd_health_response {
 
 /**
  * Reports which clients have used the cluster in the last minute. Restricted to administrators.
- * Does not require a leader. Added in zetcd 0.4.0.
+ * Does not require a leader.
  */
 struct zetcd_top_request {
     /** Nothing: C wants a field. */
@@ -1077,7 +1082,7 @@ struct zetcd_top_response {
 
 /**
  * Returns the responding member's health verdict, the status of each member's processes, and chart
- * data for the last hour. Does not require a leader. Added in zetcd 0.3.0.
+ * data for the last hour. Does not require a leader.
  */
 struct zetcd_overview_request {
     /** A Unix time in seconds. Only chart data points after this time are returned. */
@@ -1089,7 +1094,7 @@ struct zetcd_overview_response {
     /** The response header. */
     zetcd_response_header header;
     /**
-     * The overview, as a JSON object. See docs/reference/console-api.md for its fields. If
+     * The overview, as a JSON object. See docs/reference/etcd-compatibility.md for its fields. If
      * authentication is enabled and the caller has not logged in, it contains only the verdict.
      */
     zetcd_bytes overview;
@@ -1097,7 +1102,7 @@ struct zetcd_overview_response {
 
 /**
  * Lists the immediate children of a key prefix, omitting keys that the caller is not permitted to
- * read. Added in zetcd 0.3.0.
+ * read.
  */
 struct zetcd_children_request {
     /** The prefix to list, or empty for the entire keyspace. */
@@ -1148,7 +1153,7 @@ struct zetcd_children_response {
     zetcd_bytes next;
 };
 
-/** Lists the changes made to a key, newest first. Added in zetcd 0.3.0. */
+/** Lists the changes made to a key, newest first. */
 struct zetcd_history_request {
     /** The key to look up. Must not be empty. */
     zetcd_bytes key;
@@ -1203,7 +1208,7 @@ struct zetcd_history_response {
 
 /**
  * Returns the key count and size of each child of a prefix, counting only keys that the caller is
- * permitted to read. Added in zetcd 0.4.0.
+ * permitted to read.
  */
 struct zetcd_sizes_request {
     /** The prefix to measure, or empty for the entire keyspace. */
@@ -1271,7 +1276,7 @@ struct zetcd_sizes_response {
 
 /**
  * Searches for keys that contain a substring, omitting keys that the caller is not permitted to
- * read. Added in zetcd 0.4.0.
+ * read.
  */
 struct zetcd_search_request {
     /** The prefix to search under, or empty for the entire keyspace. */
@@ -1326,7 +1331,7 @@ struct zetcd_search_response {
 
 /**
  * Lists leases in id order, each with the first few attached keys that the caller is permitted to
- * read. Added in zetcd 0.3.0.
+ * read.
  */
 struct zetcd_lease_page_request {
     /** The lease id at which the page starts. Negative ids sort after positive ids. */
@@ -1407,10 +1412,7 @@ struct zetcd_move_leader_response {
     zetcd_response_header header;
 };
 
-/**
- * Prepares the cluster for a rollback to the previous release, or cancels the preparation. Added
- * in zetcd 0.4.0.
- */
+/** Prepares the cluster for a rollback to the previous release, or cancels the preparation. */
 struct zetcd_downgrade_request {
     /** The operation to perform. A zetcd_downgrade_action. */
     int64_t action;
@@ -1558,7 +1560,7 @@ struct zetcd_auth_status_response {
 struct zetcd_authenticate_request {
     /** The user name. */
     zetcd_bytes name;
-    /** The password, in plaintext; see 12 (Security considerations). */
+    /** The password, in plaintext. See "Security" in the specification. */
     zetcd_bytes password;
 };
 
@@ -1814,7 +1816,10 @@ struct zetcd_limit {
     int64_t connections;
 };
 
-/** Sets the limit for a user or prefix, replacing any existing limit. See section 5.9. */
+/**
+ * Sets the limit for a user or prefix, replacing any existing limit. See "Limits of users and
+ * prefixes" in the specification.
+ */
 struct zetcd_limit_set_request {
     /** The new limit. If all of its numeric fields are 0, the existing limit is removed. */
     zetcd_limit limit;
@@ -1879,7 +1884,10 @@ struct zetcd_limit_use {
 ZETCD_CALL(range, ZETCD_RANGE_REQUEST)
 /** Writes a single key. */
 ZETCD_CALL(put, ZETCD_PUT_REQUEST)
-/** Writes a single key and attaches it to its own lease. See section 5.8. */
+/**
+ * Writes a single key and attaches it to its own lease. See "Puts with a time to live" in the
+ * specification.
+ */
 ZETCD_CALL(put_ttl, ZETCD_PUT_TTL_REQUEST)
 /** Deletes a single key or a range of keys. */
 ZETCD_CALL(delete_range, ZETCD_DELETE_RANGE_REQUEST)
@@ -1921,10 +1929,7 @@ ZETCD_CALL(member_remove, ZETCD_MEMBER_REMOVE_REQUEST)
 ZETCD_CALL(member_update, ZETCD_MEMBER_UPDATE_REQUEST)
 /** Promotes a learner to a voting member. The learner must have caught up with the leader. */
 ZETCD_CALL(member_promote, ZETCD_MEMBER_PROMOTE_REQUEST)
-/**
- * Prepares the cluster for a rollback to the previous release, or cancels the preparation. Added
- * in zetcd 0.4.0.
- */
+/** Prepares the cluster for a rollback to the previous release, or cancels the preparation. */
 ZETCD_CALL(downgrade, ZETCD_DOWNGRADE_REQUEST)
 /**
  * Shrinks the responding member's store by removing its free pages. The member continues to serve
@@ -1979,50 +1984,52 @@ ZETCD_CALL(user_list, ZETCD_USER_LIST_REQUEST)
 ZETCD_CALL(role_get, ZETCD_ROLE_GET_REQUEST)
 /** Lists the names of all roles. */
 ZETCD_CALL(role_list, ZETCD_ROLE_LIST_REQUEST)
-/** Sets the limit for a user or prefix, replacing any existing limit. See section 5.9. */
+/**
+ * Sets the limit for a user or prefix, replacing any existing limit. See "Limits of users and
+ * prefixes" in the specification.
+ */
 ZETCD_CALL(limit_set, ZETCD_LIMIT_SET_REQUEST)
 /** Lists all limits. */
 ZETCD_CALL(limit_list, ZETCD_LIMIT_LIST_REQUEST)
 /**
  * Reports which clients have used the cluster in the last minute. Restricted to administrators.
- * Does not require a leader. Added in zetcd 0.4.0.
+ * Does not require a leader.
  */
 ZETCD_CALL(top, ZETCD_TOP_REQUEST)
 /**
  * Returns the responding member's verdict on cluster health. Does not require a leader or
- * authentication. Added in zetcd 0.3.0.
+ * authentication.
  */
 ZETCD_CALL(health, ZETCD_HEALTH_REQUEST)
 /**
  * Prevents a session's outstanding writes, up to a given request id, from being executed later.
- * Added in zetcd 0.3.0.
  */
 ZETCD_CALL(fence, ZETCD_FENCE_REQUEST)
 /**
  * Returns the responding member's health verdict, the status of each member's processes, and chart
- * data for the last hour. Does not require a leader. Added in zetcd 0.3.0.
+ * data for the last hour. Does not require a leader.
  */
 ZETCD_CALL(overview, ZETCD_OVERVIEW_REQUEST)
 /**
  * Lists the immediate children of a key prefix, omitting keys that the caller is not permitted to
- * read. Added in zetcd 0.3.0.
+ * read.
  */
 ZETCD_CALL(children, ZETCD_CHILDREN_REQUEST)
-/** Lists the changes made to a key, newest first. Added in zetcd 0.3.0. */
+/** Lists the changes made to a key, newest first. */
 ZETCD_CALL(history, ZETCD_HISTORY_REQUEST)
 /**
  * Lists leases in id order, each with the first few attached keys that the caller is permitted to
- * read. Added in zetcd 0.3.0.
+ * read.
  */
 ZETCD_CALL(lease_page, ZETCD_LEASE_PAGE_REQUEST)
 /**
  * Returns the key count and size of each child of a prefix, counting only keys that the caller is
- * permitted to read. Added in zetcd 0.4.0.
+ * permitted to read.
  */
 ZETCD_CALL(sizes, ZETCD_SIZES_REQUEST)
 /**
  * Searches for keys that contain a substring, omitting keys that the caller is not permitted to
- * read. Added in zetcd 0.4.0.
+ * read.
  */
 ZETCD_CALL(search, ZETCD_SEARCH_REQUEST)
 

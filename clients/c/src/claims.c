@@ -1,6 +1,6 @@
 /*
  * Ensures that only one lock attempt at a time uses a lock key, and deletes the key afterward. See
- * docs/reference/protocol.md, 15.5.
+ * docs/reference/protocol.md, "Locks and elections".
  *
  * A request that got no response may still be executed later. Deletions are therefore always conditional on the
  * key's create revision, and the next lock attempt starts only after the deletion has been acknowledged.

@@ -1,5 +1,6 @@
 /*
- * Fences writes with an unknown outcome so that they cannot be applied later (see docs/reference/protocol.md, 15.6).
+ * Fences writes with an unknown outcome so that they cannot be applied later. See "Fencing writes" in
+ * docs/reference/protocol.md.
  * Writes and linearizable reads are held while a fence is pending, so the writes that a fence covers all come from
  * the same session.
  */

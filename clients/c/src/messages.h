@@ -168,8 +168,8 @@ struct zetcd_watch_progress_request {
 };
 
 /**
- * Grants the server additional flow-control credit on a watch stream. See section 6.4 for a
- * stream's initial credit.
+ * Grants the server additional flow-control credit on a watch stream. See "Watch and resume" in
+ * the specification for a stream's initial credit.
  */
 struct zetcd_watch_credit {
     /** The id of the watch stream. Must match the frame's request id. */

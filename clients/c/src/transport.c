@@ -84,9 +84,9 @@ static bool fail(transport *link, const char *what, const char *detail)
 }
 
 /**
- * Set the receive queue limit for the next LIMIT_STEP frames (see docs/reference/protocol.md, 2.3). libzmq can abort
- * when it resumes a connection whose queue was full. It resumes once the number of frames read reaches half of the
- * limit, so that point must not fall within the next LIMIT_STEP frames.
+ * Set the receive queue limit for the next LIMIT_STEP frames. libzmq can abort when it resumes a connection whose
+ * queue was full. It resumes once the number of frames read reaches half of the limit, so that point must not fall
+ * within the next LIMIT_STEP frames. See "The receive queue of libzmq" in docs/reference/protocol.md.
  */
 static bool move_limit(transport *link)
 {

@@ -1,4 +1,5 @@
-//! Ensures that only one attempt at a time uses a lock key, and deletes the key afterward (protocol section 15.5).
+//! Ensures that only one attempt at a time uses a lock key, and deletes the key afterward. See "Locks and elections"
+//! in the protocol.
 //!
 //! A request that received no response may still be executed later. For this reason, deleting a key is always
 //! conditional on its create revision, and the next attempt does not start until the delete request has received a

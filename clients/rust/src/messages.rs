@@ -368,7 +368,7 @@ messages! {
     AuthenticateRequest = 39 {
         /// The user name.
         name: String,
-        /// The password, in plaintext; see 12 (Security considerations).
+        /// The password, in plaintext. See "Security" in the specification.
         password: String = Default::default(),
     }
 
@@ -380,7 +380,7 @@ messages! {
         token: String = Default::default(),
     }
 
-    /// Lists the immediate children of a key prefix, omitting keys that the caller is not permitted to read. Added in zetcd 0.3.0.
+    /// Lists the immediate children of a key prefix, omitting keys that the caller is not permitted to read.
     ChildrenRequest = 61 {
         /// The prefix to list, or empty for the entire keyspace.
         prefix: Vec<u8> = Default::default(),
@@ -464,7 +464,7 @@ messages! {
         prev_kvs: Vec<KeyValue> = Default::default(),
     }
 
-    /// Prepares the cluster for a rollback to the previous release, or cancels the preparation. Added in zetcd 0.4.0.
+    /// Prepares the cluster for a rollback to the previous release, or cancels the preparation.
     DowngradeRequest = 44 {
         /// The operation to perform.
         action: DowngradeAction = Default::default(),
@@ -494,7 +494,7 @@ messages! {
         detail: String = Default::default(),
     }
 
-    /// Prevents a session's outstanding writes, up to a given request id, from being executed later. Added in zetcd 0.3.0.
+    /// Prevents a session's outstanding writes, up to a given request id, from being executed later.
     FenceRequest = 18 {
         /// The secret from the WELCOME frame of the session that sent the writes.
         fence_secret: Vec<u8>,
@@ -544,7 +544,7 @@ messages! {
         hash_revision: i64,
     }
 
-    /// Returns the responding member's verdict on cluster health. Does not require a leader or authentication. Added in zetcd 0.3.0.
+    /// Returns the responding member's verdict on cluster health. Does not require a leader or authentication.
     HealthRequest = 17 {
     }
 
@@ -558,7 +558,7 @@ messages! {
         removed: Vec<Member> = Default::default(),
     }
 
-    /// Lists the changes made to a key, newest first. Added in zetcd 0.3.0.
+    /// Lists the changes made to a key, newest first.
     HistoryRequest = 62 {
         /// The key to look up. Must not be empty.
         key: Vec<u8>,
@@ -628,7 +628,7 @@ messages! {
         leases: Vec<i64> = Default::default(),
     }
 
-    /// Lists leases in id order, each with the first few attached keys that the caller is permitted to read. Added in zetcd 0.3.0.
+    /// Lists leases in id order, each with the first few attached keys that the caller is permitted to read.
     LeasePageRequest = 63 {
         /// The lease id at which the page starts. Negative ids sort after positive ids.
         start: i64 = 0,
@@ -696,7 +696,7 @@ messages! {
         limits: Vec<LimitUse> = Default::default(),
     }
 
-    /// Sets the limit for a user or prefix, replacing any existing limit. See section 5.9.
+    /// Sets the limit for a user or prefix, replacing any existing limit. See "Limits of users and prefixes" in the specification.
     LimitSetRequest = 7 {
         /// The new limit. If all of its numeric fields are 0, the existing limit is removed.
         limit: Limit,
@@ -798,7 +798,7 @@ messages! {
         header: ResponseHeader,
     }
 
-    /// Returns the responding member's health verdict, the status of each member's processes, and chart data for the last hour. Does not require a leader. Added in zetcd 0.3.0.
+    /// Returns the responding member's health verdict, the status of each member's processes, and chart data for the last hour. Does not require a leader.
     OverviewRequest = 60 {
         /// A Unix time in seconds. Only chart data points after this time are returned.
         since: i64 = 0,
@@ -808,7 +808,7 @@ messages! {
     OverviewResponse = 85 {
         /// The response header.
         header: ResponseHeader,
-        /// The overview, as a JSON object. See docs/reference/console-api.md for its fields. If authentication is enabled and the caller has not logged in, it contains only the verdict.
+        /// The overview, as a JSON object. See docs/reference/etcd-compatibility.md for its fields. If authentication is enabled and the caller has not logged in, it contains only the verdict.
         overview: String,
     }
 
@@ -836,7 +836,7 @@ messages! {
         prev_kv: Option<KeyValue> = Default::default(),
     }
 
-    /// Writes a single key and attaches it to its own lease. See section 5.8.
+    /// Writes a single key and attaches it to its own lease. See "Puts with a time to live" in the specification.
     PutTTLRequest = 6 {
         /// The key to write. Must not be empty.
         key: Vec<u8>,
@@ -868,7 +868,7 @@ messages! {
     RangeRequest = 1 {
         /// The key to read, or the first key in the range.
         key: Vec<u8>,
-        /// The exclusive end of the range. Leave it empty to select only `key`, or use a single zero byte to select all keys from `key` onward. See section 7.2.
+        /// The exclusive end of the range. Leave it empty to select only `key`, or use a single zero byte to select all keys from `key` onward. See "Put and get" in the specification.
         range_end: Vec<u8> = Default::default(),
         /// The maximum number of keys to return. If 0 or negative, there is no limit.
         limit: i64 = 0,
@@ -986,7 +986,7 @@ messages! {
         header: ResponseHeader,
     }
 
-    /// Searches for keys that contain a substring, omitting keys that the caller is not permitted to read. Added in zetcd 0.4.0.
+    /// Searches for keys that contain a substring, omitting keys that the caller is not permitted to read.
     SearchRequest = 58 {
         /// The prefix to search under, or empty for the entire keyspace.
         prefix: Vec<u8> = Default::default(),
@@ -1018,7 +1018,7 @@ messages! {
         keys_left: i64 = 0,
     }
 
-    /// Returns the key count and size of each child of a prefix, counting only keys that the caller is permitted to read. Added in zetcd 0.4.0.
+    /// Returns the key count and size of each child of a prefix, counting only keys that the caller is permitted to read.
     SizesRequest = 57 {
         /// The prefix to measure, or empty for the entire keyspace.
         prefix: Vec<u8> = Default::default(),
@@ -1102,7 +1102,7 @@ messages! {
         db_size_quota: i64 = 0,
     }
 
-    /// Reports which clients have used the cluster in the last minute. Restricted to administrators. Does not require a leader. Added in zetcd 0.4.0.
+    /// Reports which clients have used the cluster in the last minute. Restricted to administrators. Does not require a leader.
     TopRequest = 56 {
     }
 
@@ -1268,11 +1268,11 @@ messages! {
         watch_id: i64 = 0,
         /// If true, the server may split large responses into fragments.
         fragment: bool = false,
-        /// If true, the stream is closed when the member has no leader. See section 6.6.
+        /// If true, the stream is closed when the member has no leader. See "Without a leader" in the specification.
         need_leader: bool = false,
     }
 
-    /// Grants the server additional flow-control credit on a watch stream. See section 6.4 for a stream's initial credit.
+    /// Grants the server additional flow-control credit on a watch stream. See "Watch and resume" in the specification for a stream's initial credit.
     WatchCredit = 23 {
         /// The id of the watch stream. Must match the frame's request id.
         stream_id: u64,
@@ -1292,7 +1292,7 @@ messages! {
     WatchResponse = 84 {
         /// The response header.
         header: ResponseHeader,
-        /// The message's sequence number within the stream, starting at 1. A gap means that messages were lost, in which case the client should reconnect and resume each watcher by revision. See section 6.5.
+        /// The message's sequence number within the stream, starting at 1. A gap means that messages were lost, in which case the client should reconnect and resume each watcher by revision. See "Watch and resume" in the specification.
         sequence: i64,
         /// The id of the watcher. It is -1 in a progress notification for the entire stream, and in the response to a rejected create request.
         watch_id: i64,
@@ -1302,7 +1302,7 @@ messages! {
         canceled: bool = false,
         /// If nonzero, the history that the watcher needs has been compacted. A new watcher can start from this revision.
         compact_revision: i64 = 0,
-        /// The reason the watcher was canceled. See section 6.2.
+        /// The reason the watcher was canceled. See "Watchers" in the specification.
         cancel_reason: String = Default::default(),
         /// Whether more fragments of the same revision will follow.
         fragment: bool = false,

@@ -66,7 +66,7 @@ function schemaText(name) {
 
 const names = Object.keys(messages);
 const text = `// Made from protocol/schema.json by scripts/generate.js: change nothing here.
-// Section numbers refer to docs/reference/protocol.md.
+// "The specification" is docs/reference/protocol.md.
 /* eslint-disable */
 import type { Bytes, Int, MessageSchema } from "./schema.js";
 

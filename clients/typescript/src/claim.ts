@@ -1,4 +1,7 @@
-/** Manages and cleans up the single key that a lease uses for a lock name. See docs/reference/protocol.md, 15.5. */
+/**
+ * Manages and cleans up the single key that a lease uses for a lock name.
+ * See docs/reference/protocol.md, "Locks and elections".
+ */
 import { setTimeout as sleep } from "node:timers/promises";
 
 import { until } from "./abort.js";

@@ -45,7 +45,8 @@ const UNKNOWN_SERVER: Diagnosis = {
 };
 
 /**
- * Returns the receive queue limit for the next `LIMIT_STEP` frames. See docs/reference/protocol.md, 2.3.
+ * Returns the receive queue limit for the next `LIMIT_STEP` frames.
+ * See docs/reference/protocol.md, "The receive queue of libzmq".
  *
  * libzmq can abort when it resumes a connection whose queue was full. It resumes once the number of frames read
  * reaches half of the limit, so that point must not fall within the next `LIMIT_STEP` frames.

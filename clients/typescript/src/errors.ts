@@ -7,7 +7,7 @@ import { CodecError } from "./msgpack.js";
 type Entry = (typeof ERRORS)[keyof typeof ERRORS];
 
 /**
- * Error names. These include the protocol errors from docs/reference/protocol.md, section 8.2, spelled as in
+ * Error names. These include the protocol errors from docs/reference/protocol.md, "Errors", spelled as in
  * schema.json, and the client's own errors.
  */
 export type ErrorReason = Entry[0] | "NotConnected" | "ClientClosed" | "TooManyCalls" | "Unknown";

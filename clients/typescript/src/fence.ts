@@ -1,4 +1,7 @@
-/** Prevents the client's abandoned writes from being applied later. See docs/reference/protocol.md, 15.6. */
+/**
+ * Prevents the client's abandoned writes from being applied later.
+ * See docs/reference/protocol.md, "Fencing writes".
+ */
 import { Call } from "./call.js";
 import { backoff, now } from "./connector.js";
 import { UNAUTHENTICATED, ZetcdError } from "./errors.js";

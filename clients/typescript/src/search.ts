@@ -1,4 +1,7 @@
-/** Looks for a member that has a leader, on a second connection. See docs/reference/protocol.md, 15.2. */
+/**
+ * Looks for a member that has a leader, on a second connection.
+ * See docs/reference/protocol.md, "Leaving a live member".
+ */
 import type { Dialer, Link } from "./connection.js";
 import { bodyOf, frameType, packFrame } from "./frame.js";
 import { FRAMES } from "./messages.js";

@@ -1,8 +1,10 @@
-"""Checks that the programs in ``examples/`` put, get and watch with stock ZeroMQ and MessagePack bindings."""
+"""Checks that the programs in ``examples/`` and in the protocol's page work with stock bindings."""
 
 from __future__ import annotations
 
+import re
 import shutil
+import signal
 import subprocess
 import sys
 from pathlib import Path
@@ -26,6 +28,7 @@ EXAMPLES = {
 }
 #: Enough changes to exhaust a watch stream's initial credit.
 CHANGES = 1100
+FIRST_CLIENT = (ROOT / "docs/reference/protocol.md").read_text().partition("\n## Connections\n")[0]
 
 
 @pytest.fixture(params=EXAMPLES)
@@ -83,7 +86,39 @@ def test_an_example_passes_the_linter_of_its_language(linter):
     assert done.returncode == 0, done.stdout + done.stderr
 
 
-def test_the_protocol_opens_with_the_example_in_python():
-    program = (ROOT / "examples/minimal.py").read_text().partition("\n\n")[2]
-    opening = (ROOT / "docs/reference/protocol.md").read_text().partition("## 1 Goals")[0]
-    assert f"```python\n{program}```" in opening
+def test_the_part_for_a_first_client_is_short():
+    assert len(FIRST_CLIENT.split()) <= 3500
+
+
+@pytest.mark.integration
+@pytest.mark.timeout(600)
+def test_the_complete_example_prints_what_the_page_shows_and_resumes_its_watch(cluster, tmp_path):
+    program, shown = re.search(r"(?s)```python\n(.*?)```.*?```\n(.*?)```", FIRST_CLIENT).groups()
+    output, (node,) = tmp_path / "output", cluster.nodes
+    with Client(node.endpoint, timeout=60) as client, output.open("w") as file:
+        process = subprocess.Popen([sys.executable, "-c", program, node.endpoint], stdout=file)
+
+        def wait_for(line):
+            def has_printed():
+                assert process.poll() is None, output.read_text()
+                return line in output.read_text().splitlines()
+
+            wait_until(has_printed, f"the example prints {line!r}")
+
+        try:
+            wait_for("DELETE job/owner")
+            process.send_signal(signal.SIGSTOP)
+            node.stop()
+            node.start_serving()
+            client.get(b"job/missed")  # A read can be retried on the new connection.
+            client.put(b"job/missed", b"")
+            process.send_signal(signal.SIGCONT)
+            wait_for("PUT job/missed")
+            for number in range(CHANGES):
+                client.put(b"job/%d" % number, b"")
+            wait_for(f"PUT job/{CHANGES - 1}")
+        finally:
+            process.kill()
+            process.wait()
+    later = ["PUT job/missed", *(f"PUT job/{number}" for number in range(CHANGES))]
+    assert output.read_text().splitlines() == [*shown.splitlines(), *later]

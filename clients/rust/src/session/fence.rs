@@ -1,4 +1,4 @@
-//! Fences writes with an unknown outcome so that they cannot be applied later. See section 15.6 of the protocol
+//! Fences writes with an unknown outcome so that they cannot be applied later. See "Fencing writes" in the protocol
 //! specification.
 //!
 //! While a fence is pending, writes and linearizable reads wait in `Session::held`. As a result, the writes that a

@@ -11,7 +11,8 @@ import zetcd.messages.TxnRequest;
 import zetcd.messages.TxnResponse;
 
 /**
- * Ensures that only one attempt at a time uses a lock key, and deletes the key afterward (protocol section 15.5).
+ * Ensures that only one attempt at a time uses a lock key, and deletes the key afterward. See "Locks and elections"
+ * in the protocol.
  * Confined to the client's thread.
  *
  * <p>A request that received no response may still be executed later. For this reason, deleting the key is always

@@ -14,7 +14,7 @@ import zetcd.messages.StatusRequest;
 import zetcd.messages.Welcome;
 
 /**
- * Fences writes whose outcome is unknown, so that they cannot be applied later (protocol section 15.6).
+ * Fences writes whose outcome is unknown, so that they cannot be applied later (see "Fencing writes" in the protocol).
  *
  * <p>Writes and linearizable reads are blocked while a fence is pending. As a result, all the writes that a fence
  * must cover belong to the same session.
