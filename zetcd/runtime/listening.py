@@ -25,7 +25,8 @@ from zetcd.runtime.keep_alive import keep_alive
 PORT_TIMEOUT_SECONDS: Final = 1.0
 #: The maximum number of unread frames per connection in a ZeroMQ socket. Beyond this limit, TCP backpressure slows the
 #: sender down. libzmq 4.3.5 aborts if a connection breaks while its queue is full and a ZMTP PING is pending, so the
-#: limit is set far above the number of frames that the protocols allow in flight.
+#: limit is set far above the number of frames that the protocols allow in flight. Reading a few bytes at a time would
+#: cost several system calls per frame, and needs ``ZMQ_IN_BATCH_SIZE``, a draft option that pyzmq's wheels lack.
 UNREAD_FRAMES_MAX: Final = 32_768
 _PAUSE_SECONDS: Final = 0.02
 _ANY_IPV4: Final = "0.0.0.0"  # noqa: S104 - only where a URL asks for it
