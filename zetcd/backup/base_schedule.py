@@ -49,7 +49,7 @@ _CHECKPOINT_SECONDS_MAX: Final = 60.0
 NO_CHECKPOINT: Final = (
     "the member has not started a checkpoint: make sure that it has free disk space"
 )
-#: The delay before retrying a failed upload.
+#: The delay before retrying a failed upload. It is long because each attempt uploads the whole store.
 _PAUSE_SECONDS: Final = 60.0
 _BASES: Final = "base/"
 _PERIODS: Final = "keys/"

@@ -67,7 +67,8 @@ from zetcd.runtime.files.unlisted import accept_alone
 from zetcd.runtime.lmdb import trust as lmdb_trust
 from zetcd.supervision.repair_files import OTHER_VOTERS_NAME
 
-#: The connection timeout used to determine whether another member is running.
+#: The connection timeout used to determine whether another member is running. It allows for one round trip and one
+#: lost packet.
 _RESPONSE_SECONDS: Final = 2.0
 _FILES: Final = OSFileSystem()
 _DEFAULT: Final = Recovery()

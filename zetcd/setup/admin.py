@@ -25,6 +25,7 @@ from zetcd.runtime.files.memory_file import create_memory_file
 from zetcd.setup.report import SetupError
 from zetcd.setup.secret import Authority, ClusterSecret, Generation
 
+#: Each of these timeouts allows for more than ten round trips of 300 ms.
 _CONNECT_SECONDS: Final = 5.0
 _CALL_SECONDS: Final = 10.0
 #: OpenSSL's error codes for a certificate that is not yet valid or has expired.

@@ -30,6 +30,7 @@ from zetcd.setup.secret import ClusterSecret
 #: How long to wait for the existing members to connect. They retry every second, but an attempt can take several
 #: seconds to fail.
 _WAIT_SECONDS: Final = 20.0
+#: This allows for six round trips of 300 ms.
 _HANDSHAKE_SECONDS: Final = 2.0
 
 

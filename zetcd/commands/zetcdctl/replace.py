@@ -38,7 +38,8 @@ from zetcd.messages.cluster import (
 from zetcd.messages.request_text import printable
 
 #: How long the proposed next step must remain unchanged before the command acts on it. After a member stops, it still
-#: appears to be running for one election timeout plus one report interval.
+#: appears to be running for one election timeout plus one report interval. With a longer election timeout than the
+#: default, the command may therefore refuse a member that has only just stopped, and must then be run again.
 _SETTLE_SECONDS: Final = 2.5
 #: How long to keep retrying after errors, once a replacement has started. Errors can persist during an election, for
 #: example.

@@ -21,6 +21,7 @@ from zetcd.operator.spec import Json
 from zetcd.operator.world import Claim, ObservedState, Pod
 
 _CLAIM: Final = "PersistentVolumeClaim"
+#: The member copies its whole store before it answers.
 _DEFRAGMENT_SECONDS: Final = 120
 
 

@@ -32,6 +32,8 @@ from zetcd.operator.effects.pki import Files
 from zetcd.operator.names import CLIENT_PORT, METRICS_PORT, TLS_FILES, Names
 from zetcd.operator.world import Archive, MemberReport, Pod
 
+#: The timeout for a member's status, verdict or metrics, including the handshakes. It is short so that an unresponsive
+#: pod does not delay a pass, and assumes that the traffic stays within one Kubernetes cluster.
 QUERY_SECONDS: Final = 2.0
 #: The login timeout. It includes time for the member to verify the password with bcrypt.
 _LOG_IN_SECONDS: Final = 5.0

@@ -85,7 +85,8 @@ class TransportOptions:
 
     # --- liveness
 
-    #: How long a client has to send its first SETTINGS frame after connecting.
+    #: How long a client has to send its first SETTINGS frame after connecting. This allows for more than ten round
+    #: trips of 300 ms.
     handshake_timeout: float = 10.0
     #: The minimum interval between a client's pings (etcd: ``grpc-keepalive-min-time``).
     ping_interval_min: float = 5.0
