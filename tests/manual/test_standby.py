@@ -100,5 +100,5 @@ def test_the_archive_of_a_standby_restores_a_primary(site):
 
 
 def test_a_person_gets_access(site):
-    site.type(each._replace(where="node3") for each in page_chapters("access.md")["A person"])
+    site.type(each._replace(where="node3") for each in page_chapters("setup.md")["A person"])
     assert "root" in site["node3"].run("zetcdctl user get ann")

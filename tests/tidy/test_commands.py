@@ -32,7 +32,7 @@ def typed():
     """Return the commands used in the manual's code blocks, in its systemd units, and in tests/manual."""
     setup = chapters((DOCS / "setup.md").read_text())
     pages = [*setup.values(), *runbook_chapters().values(), *standby_chapters().values()]
-    for page in ("by-hand.md", "own-authority.md", "access.md", "standby.md", "backups.md"):
+    for page in ("by-hand.md", "own-authority.md", "standby.md", "backups.md"):
         pages += page_chapters(page).values()
     texts = [block.script for blocks in pages for block in blocks]
     scripts = [*ROOT.glob("tests/manual/on_call*.sh"), ROOT / "deploy/zetcd-backup"]

@@ -1,4 +1,4 @@
-"""Follows the recipes in docs/access.md with a real Patroni and a real kube-apiserver."""
+"""Follows the recipes in docs/setup.md with a real Patroni and a real kube-apiserver."""
 
 from __future__ import annotations
 
@@ -24,7 +24,7 @@ pytestmark = [
     pytest.mark.timeout(900),
 ]
 site = sites.site
-PAGE = (DOCS / "access.md").read_text()
+PAGE = (DOCS / "setup.md").read_text()
 
 
 def recipe(site, title, language, directory):

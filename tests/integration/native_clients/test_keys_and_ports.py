@@ -113,7 +113,7 @@ def test_a_running_client_follows_a_change_of_both_keys(command, encrypted, keys
     wait_until(lambda: serves(encrypted, servers, own), "the member knows the client")
 
     def change_keys():
-        """Rotate the keys as described in docs/security.md."""
+        """Rotate the keys as described in docs/own-authority.md."""
         listed = (keys / "clients.pub").read_text()
         (keys / "clients.pub").write_text(listed + (new / "own.pub").read_text())
         wait_until(lambda: serves(encrypted, servers, new / "own.key"), "it knows the new client")

@@ -435,7 +435,7 @@ def _certificates(roster: Roster, now: float) -> Iterator[Finding]:
             f"A certificate on {label(member)} ({printable(use)}) {verb} at {timestamp(expires)}."
         )
         severity = Severity.WARNING if left < _CERTIFICATE_WARNING_SECONDS else Severity.NOTE
-        step = Step("Renew the certificate as described in `zetcd manual security`.")
+        step = Step("Renew the certificate as described in `zetcd manual own-authority`.")
         if report.condition.service.is_set_up and "trusted" not in use:
             step = Step("Renew the certificates on that machine:", "zetcd renew")
         yield Finding(code, severity, text, (step,), (member.id,))
