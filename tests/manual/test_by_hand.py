@@ -5,7 +5,6 @@ from __future__ import annotations
 import pytest
 
 from tests.manual.blocks import page_chapters
-from tests.manual.machines import HOME
 from tests.manual.terminal import ROOT, send_wheel, type_block
 
 
@@ -13,10 +12,7 @@ from tests.manual.terminal import ROOT, send_wheel, type_block
 @pytest.mark.timeout(1200)
 def test_three_files_make_a_cluster_that_a_fourth_member_joins(cluster, tmp_path):
     send_wheel(cluster, ROOT, tmp_path)
-    for machine in cluster.values():
-        machine.copy(ROOT / "deploy", f"{HOME}/deploy")
-    chapters = [page_chapters("own-authority.md")["Install"], *page_chapters("by-hand.md").values()]
-    for blocks in chapters:
+    for blocks in page_chapters("by-hand.md").values():
         for block in blocks:
             type_block(cluster, block)
     for machine in cluster.values():
