@@ -8,10 +8,11 @@ import pytest
 from tests.kubernetes.rig.waiting import until
 from tests.manual.blocks import DOCS, page_chapters
 from tests.vm.members import Installation, Service, compose_commands
+from zetcd.commands.manual import sections
 
 pytestmark = [pytest.mark.vm, pytest.mark.timeout(3600)]
 
-MANUAL = (DOCS / "store-in-memory.md").read_text()
+MANUAL = sections((DOCS / "operations.md").read_text())["The budget"]
 #: The reported budget is rounded down by up to a sixteenth.
 ROUNDING = 15 / 16
 

@@ -222,5 +222,5 @@ def print_memory_budget(config: Config) -> None:
     if status and status.states.apply and (budget := status.states.apply.memory_budget_bytes):
         print_line(
             f"On this machine, a store of up to {mebibytes(budget)} stays in memory, and a larger one moves to disk. "
-            'See "The budget" in: zetcd manual store-in-memory'
+            'See "The budget" in: zetcd manual operations'
         )

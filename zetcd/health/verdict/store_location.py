@@ -25,7 +25,7 @@ _REMEDIES: Final = {
     Shortage.MACHINE: "Add or free up machine memory for {}.",
 }
 _MANUAL: Final = Step(
-    'A store returns to memory automatically once it fits. See "The budget" in `zetcd manual store-in-memory`.'
+    'A store returns to memory automatically once it fits. See "The budget" in `zetcd manual operations`.'
 )
 
 
