@@ -1,4 +1,4 @@
-"""Runs every command in docs/users-and-roles.md and docs/limits.md, and checks the documented output."""
+"""Runs every command in docs/users-and-roles.md, and checks the documented output."""
 
 from __future__ import annotations
 
@@ -24,11 +24,12 @@ from tests.integration.cluster import PATIENCE_SECONDS, Cluster, Node, wait_unti
 pytestmark = [pytest.mark.integration, pytest.mark.timeout(2400)]
 
 ROOT: Final = Path(__file__).parents[2]
-USERS: Final = (ROOT / "docs" / "users-and-roles.md").read_text().split("\n## ")
-LIMITS: Final = (ROOT / "docs" / "limits.md").read_text().split("\n## ")
-#: The limits page builds on the "Two teams" chapter.
-_TEAMS: Final = [each.partition("\n")[0] for each in USERS].index("Two teams") + 1
-CHAPTERS: Final = USERS[:_TEAMS] + LIMITS + USERS[_TEAMS:]
+_PARTS: Final = (ROOT / "docs" / "users-and-roles.md").read_text().split("\n## ")
+_BY_TITLE: Final = {each.partition("\n")[0]: each for each in _PARTS}
+# This chapter has no commands, only a setting and a sample of the log.
+del _BY_TITLE["Audit log"]
+#: "Limits" continues "Two teams", so it runs before the other chapters change those users.
+CHAPTERS: Final = [_BY_TITLE.pop("Two teams"), _BY_TITLE.pop("Limits"), *_BY_TITLE.values()]
 #: Matches the text to run: either a code block with a language tag, or an inline command in a sentence or table.
 TYPED: Final = re.compile(
     r"^```(?P<language>\w+)\n(?P<block>.*?)^```$|`(?P<command>zetcdctl [^`]+)`",

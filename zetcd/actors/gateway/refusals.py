@@ -15,7 +15,7 @@ _ADVICE: Final = {
     "connections": "increase gateway.connections-max, or gateway.sessions-max for native clients",
     "flood": "look for a client that either does not read its responses or repeatedly sends pings or resets",
     "request-memory": "increase gateway.request-memory-bytes-max",
-    "requests": "see `zetcd manual limits`; native clients retry these requests",
+    "requests": 'see "What every gateway limits" in `zetcd manual users-and-roles`; native clients retry',
     "slow-clients": "look for clients that are not reading their events or responses",
     "streams": "increase gateway.streams-max or max-concurrent-streams",
     "watch-requests": "look for a client that is repeatedly sending watch requests",
