@@ -39,6 +39,11 @@ class Report(msgspec.Struct, frozen=True):
         """Return how many operations failed."""
         return sum(self.errors.values())
 
+    @property
+    def sent(self) -> int:
+        """Return how many operations succeeded or failed in the whole run."""
+        return self.operations + self.failed
+
 
 class Noise(msgspec.Struct, frozen=True):
     """Interference from other activity on the machine around one run. All fields are 0 if not measured."""
@@ -96,12 +101,15 @@ class Measurement(msgspec.Struct, frozen=True):
 class Calls(msgspec.Struct, frozen=True):
     """Statistics for the open-loop requests in one sweep case."""
 
+    #: The number of calls that were due during the fault.
     count: int
     #: Latency percentiles keyed by name, such as ``put p99``. A value is None if there were no requests of that type.
     latency_ms: dict[str, float | None]
     #: Failure counts for each client that is pinned to one member, followed by the count for the client that can use
     #: all members.
     failed: tuple[int, ...]
+    #: How many calls each of these clients sent. Like `failed`, and unlike `count`, it covers the entire run.
+    sent: tuple[int, ...]
     #: Number of failures seen by the client that can use all members, after it had time to fail over.
     failed_late: int
     failed_gets: int
@@ -169,6 +177,11 @@ class SweepPoint(msgspec.Struct, frozen=True):
     def failed_calls(self) -> int:
         """Return the number of failed calls of all clients."""
         return sum(self.calls.failed)
+
+    @property
+    def sent_calls(self) -> int:
+        """Return the number of calls of all clients, whether they failed or not."""
+        return sum(self.calls.sent)
 
     @property
     def elections(self) -> int:

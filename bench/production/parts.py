@@ -66,6 +66,8 @@ class Row(NamedTuple):
     label: str
     #: Counts are added up over the rounds, because a median would hide a failure in one of them.
     is_count: bool = False
+    #: Whether it counts failed calls, and is therefore shown out of the part's `SENT`.
+    is_of_sent: bool = False
 
 
 Figures = dict[Row, float]
@@ -75,7 +77,10 @@ PUTS: Final = {rate: Row(f"median put at {rate:,} per second, ms") for rate in E
 MEMORY: Final = Row(f"memory with about {_SMALL_STORE_KEYS:,} small values, MB")
 COMMAND_ROWS: Final = {name: Row(f"`{name}` with etcdctl or zetcdctl, ms") for name in _COMMANDS}
 SENT: Final = Row("puts sent", is_count=True)
-FAILED: Final = Row(f"puts that failed or took over {DEADLINE_SECONDS:g} s", is_count=True)
+FAILED: Final = Row(
+    f"puts that failed or took over {DEADLINE_SECONDS:g} s", is_count=True, is_of_sent=True
+)
+FAILED_UNDER_LOAD: Final = Row("failed puts under that load", is_count=True, is_of_sent=True)
 
 
 @contextmanager
@@ -127,7 +132,8 @@ def _saturate(cluster: Cluster, options: Options) -> Figures:
     report = run_go(_spec(cluster, options))
     return {
         Row("puts per second by 1,000 clients"): report.rate,
-        Row("failed puts under that load", is_count=True): report.failed,
+        SENT: report.sent,
+        FAILED_UNDER_LOAD: report.failed,
     }
 
 
@@ -237,7 +243,7 @@ def _sudden(systems: Sequence[str], plan: Plan) -> dict[str, Figures]:
         reports = _put_to_all(clusters, plan, plan.slow_seconds)
     return {
         system: {
-            SENT: report.operations + report.failed,
+            SENT: report.sent,
             FAILED: report.failed,
             Row("median put, ms"): milliseconds(report, 0.5),
             Row("99th percentile, ms"): milliseconds(report, 0.99),

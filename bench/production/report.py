@@ -10,7 +10,7 @@ from bench.production import parts
 from bench.production.parts import Figures, Plan, Row
 from bench.report.curve import SYSTEMS
 from bench.report.markdown import markdown, markdown_rows
-from bench.report.tables import NOTHING, number, ratio
+from bench.report.tables import NOTHING, number, out_of, ratio
 from bench.session import ETCD, ZETCD
 from bench.summary import Spread
 
@@ -27,8 +27,15 @@ def _title(part: str, plan: Plan) -> str:
     }[part]
 
 
+def _rows(figures: Figures) -> list[Row]:
+    """Return the rows to show. The number of calls sent appears in the row of the failures."""
+    return [row for row in figures if row != parts.SENT]
+
+
 def _cell(rounds: Rounds, row: Row, system: str) -> str:
     values = [each[system][row] for each in rounds]
+    if row.is_of_sent:
+        return out_of(sum(values), sum(each[system][parts.SENT] for each in rounds))
     if row.is_count:
         return f"{sum(values):,.0f}"
     return "failed" if median(values) == math.inf else number(median(values))
@@ -45,7 +52,7 @@ def comparison(part: str, rounds: Rounds, plan: Plan) -> Iterator[tuple[str, ...
     systems = list(rounds[0])
     others = [each for each in systems if each != ZETCD and ZETCD in systems]
     yield (_title(part, plan), *systems, *(f"to {each}" for each in others))
-    for row in rounds[0][systems[0]]:
+    for row in _rows(rounds[0][systems[0]]):
         cells = (_cell(rounds, row, each) for each in systems)
         yield (row.label, *cells, *(_ratio(rounds, row, each) for each in others))
 
@@ -54,7 +61,7 @@ def blocks_of(part: str, rounds: Rounds, plan: Plan) -> dict[str, str]:
     """Return what a part contributes to the documentation, which is nothing unless both etcd and zetcd ran."""
     if not set(SYSTEMS) <= set(rounds[0]):
         return {}
-    cells = {row: [_cell(rounds, row, each) for each in SYSTEMS] for row in rounds[0][ETCD]}
+    cells = {row: [_cell(rounds, row, each) for each in SYSTEMS] for row in _rows(rounds[0][ETCD])}
     # The manual takes the latency of puts on fast disks from the curve alone.
     rows = ((row.label, *pair) for row, pair in cells.items() if row not in parts.PUTS.values())
     block = {"lists": "lists", "sudden": "sudden"}.get(part, f"production/{part}")

@@ -8,7 +8,7 @@ from statistics import median
 from bench.report.curve import SYSTEMS
 from bench.report.markdown import Row, markdown, markdown_rows
 from bench.report.sweep import case_in_words, idle_cell, latency_cell, setup_in_words
-from bench.report.tables import number
+from bench.report.tables import number, out_of
 from bench.results import Session, SweepPoint
 from bench.sweep.cases import KILL, OVERVIEW, PUBLISHED, Case, cases_by_system
 
@@ -20,10 +20,10 @@ _COLUMNS: Mapping[str, Callable[[SweepPoint], str]] = {
     "Median put": _MEDIAN_PUT,
     "Median get": latency_cell("get p50"),
     "99th percentile": latency_cell("p99"),
-    "Failed calls": lambda point: f"{point.failed_calls:,}",
+    "Failed calls": lambda point: out_of(point.failed_calls, point.sent_calls),
     "Idle CPU": idle_cell,
 }
-#: The positions of the clients in `Calls.failed`. The leader is member 0.
+#: The positions of the clients in `Calls.failed` and `Calls.sent`. The leader is member 0.
 _CLIENTS = {
     "The leader's client": slice(0, 1),
     "The followers' clients": slice(1, 3),
@@ -75,7 +75,13 @@ def _cells(pair: Pair, cell: Callable[[SweepPoint], str]) -> list[str]:
 
 
 def _failures(pair: Pair, clients: slice) -> list[str]:
-    return [f"{sum(sum(point.calls.failed[clients]) for point in own):,}" for own in pair]
+    return [
+        out_of(
+            sum(sum(point.calls.failed[clients]) for point in own),
+            sum(sum(point.calls.sent[clients]) for point in own),
+        )
+        for own in pair
+    ]
 
 
 def _pauses(pair: Pair, statistic: Callable[[Iterable[float]], float]) -> list[str]:
@@ -102,14 +108,14 @@ def _overview_rows(pair: Pair) -> Iterator[Row]:
     case = _case(pair)
     if case.fault == KILL:
         yield (
-            "Median pause of writes when the leader's process is killed, ms",
+            "Median write pause when the leader's process is killed, ms",
             *_pauses(pair, median),
         )
-        label = f"Calls that fail in {_label(pair)}, excluding clients that know only the leader"
+        label = f"Failed calls in {_label(pair)}, excluding clients that know only the leader"
         yield (label, *_failures(pair, slice(1, None)))
     elif case.is_outage:
         yield (
-            f"Calls that fail in {_label(pair)}, of all clients",
+            f"All clients' failed calls in {_label(pair)}",
             *_failures(pair, _CLIENTS["Total"]),
         )
     elif case.who and case.fault != "iops":

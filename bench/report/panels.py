@@ -7,6 +7,7 @@ from typing import TYPE_CHECKING
 
 from bench.fsync import PUTS, WORKLOADS
 from bench.report.fsync import LABELS, cpu_limited, rates_of, ratios_of
+from bench.report.tables import out_of
 from bench.results import Session, SweepPoint
 from bench.session import ETCD, NATIVE, ZETCD
 
@@ -90,7 +91,8 @@ def stall_panel(session: Session, points: Sequence[SweepPoint]) -> Figure:
     for point in (each for each in points if each.system in _COLOURS):
         times = [each.at + 0.5 for each in point.timeline]
         shares = [100 - 100 * each.failed / each.calls for each in point.timeline]
-        label = f"{_label(session, point.system)}: {point.failed_calls:,} failed"
+        failed = out_of(point.failed_calls, point.sent_calls)
+        label = f"{_label(session, point.system)}: {failed} failed"
         axes.plot(times, shares, color=_COLOURS[point.system], linewidth=2.4, label=label)
     axes.set(ylim=(-3, 105), yticks=(0, 50, 100), xmargin=0.01)
     axes.yaxis.set_major_formatter("{x:.0f}%")

@@ -171,7 +171,7 @@ def _sweep(session: Session) -> Figure:
         (f"puts/s of {session.sweep_setup.clients} clients", "symlog", lambda p: p.puts_per_second),
         ("median put, ms", "log", lambda point: point.calls.latency_ms["put p50"]),
         ("99th percentile, ms", "log", lambda point: point.calls.latency_ms["p99"]),
-        ("failed calls, %", "linear", lambda p: 100 * sum(p.calls.failed) / max(1, p.calls.count)),
+        ("failed calls, %", "linear", lambda p: 100 * p.failed_calls / max(1, p.sent_calls)),
     )
     grid = figure.subplots(len(rows), len(columns), sharex=True, sharey="row", squeeze=False)
     delays = sorted({point.case.amount for point in points})

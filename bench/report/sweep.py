@@ -53,6 +53,7 @@ _SPEED: _Columns = {
     "pause, s": lambda point: number(point.pause_seconds),
 }
 _FAILURES: _Columns = {
+    "sent": lambda point: point.sent_calls,
     "at 0, 1, 2": lambda point: ", ".join(map(str, point.calls.failed[:-1])),
     "at all": lambda point: point.calls.failed[-1],
     f"after {GRACE_SECONDS:g} s": lambda point: point.calls.failed_late,

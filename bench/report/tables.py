@@ -24,6 +24,11 @@ class Table:
     rows: tuple[tuple[str, ...], ...]
 
 
+def out_of(failed: float, sent: float) -> str:
+    """Format a count of failed calls together with the number of calls that were sent."""
+    return f"{failed:,.0f} of {sent:,.0f}"
+
+
 def number(value: float | None) -> str:
     """Format a number with about three significant digits."""
     if value is None:

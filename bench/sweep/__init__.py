@@ -8,8 +8,8 @@ How the figures are counted
     - All cases of one size run on the same cluster, so background work can carry over into the next case.
     - The load is an open loop of puts and linearizable gets. It is split evenly among one client for each member, and
       one that has all endpoints. Percentiles cover the calls that were due during the fault.
-    - The failures of an outage include the five seconds before and after it. "after 2 s" counts only the client that
-      has all endpoints.
+    - The failures of an outage include the five seconds before and after it, and so does the number of calls sent.
+      "after 2 s" counts only the client that has all endpoints.
     - "lag" is the longest delay between a put's response and its event. Each member serves five leases of 5 s, and one
       is lost if it expires or clientv3 gives it up. Elections are new terms, so they include transfers.
     - Throughput is measured in a second run, with closed-loop clients that write 256 bytes.

@@ -106,8 +106,13 @@ def milliseconds(calls: Sequence[Call], share: float) -> float | None:
     return 1000 * times[math.ceil(share * len(times)) - 1] if times else None
 
 
+def _by_client(calls: Sequence[Call]) -> tuple[int, ...]:
+    counts = Counter(each.client for each in calls)
+    return tuple(counts[client] for client in range(MEMBERS + 1))
+
+
 def sums_of(calls: Sequence[Call], began: float, seconds: float) -> Calls:
-    """Summarize the calls that were due during a fault. The failure counts cover the entire run."""
+    """Summarize the calls that were due during a fault. The failures and their totals cover the entire run."""
     during = [each for each in calls if began <= each.due < began + seconds]
     failed = [each for each in calls if each.error]
     latencies = {
@@ -117,11 +122,11 @@ def sums_of(calls: Sequence[Call], began: float, seconds: float) -> Calls:
     }
     latencies["p99"] = milliseconds(during, 0.99)
     latencies["member 0 p99"] = milliseconds([each for each in during if not each.client], 0.99)
-    by_client = Counter(each.client for each in failed)
     return Calls(
         count=len(during),
         latency_ms=latencies,
-        failed=tuple(by_client[client] for client in range(MEMBERS + 1)),
+        failed=_by_client(failed),
+        sent=_by_client(calls),
         failed_late=sum(c.client == MEMBERS and c.due >= began + GRACE_SECONDS for c in failed),
         failed_gets=sum(each.kind == "get" for each in failed),
         errors=dict(Counter(each.error for each in failed)),

@@ -127,6 +127,7 @@ def test_the_sweep_slows_the_devices_under_the_members(tmp_path: Path) -> None:
     subprocess.run([sys.executable, "-m", "bench", *arguments], check=True)
     (point,) = from_json((tmp_path / "output/results.json").read_bytes()).sweep
     assert point.calls.latency_ms["put p50"] >= 20
+    assert point.sent_calls >= point.calls.count > 0
     assert leftovers(tmp_path / "dir") == []
 
 

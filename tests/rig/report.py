@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 from bench.report.markdown import markdown
+from bench.report.tables import out_of
 from tests.rig.judge import Judge, Outcome, Run, has_crashed, is_incomplete
 
 _TOTALS = ("failed_calls", "lost_leases", "ended_watches", "surprises", "elections")
@@ -66,17 +67,21 @@ def grid(results: dict[str, list[Run]], judge: Judge) -> str:
 
 def published(results: dict[str, list[Run]]) -> str:
     """Return the manual's table of this tree beside etcd, from the first run of each cell."""
-    forms = {"failed_calls": ",", "lost_leases": ",", "ended_watches": ",", "pause": ".1f"}
+    columns = {
+        "Failed calls": lambda x: out_of(x.total("failed_calls"), x.total("calls")),
+        "Lost leases": lambda x: f"{x.total('lost_leases'):,}",
+        "Ended watches": lambda x: f"{x.total('ended_watches'):,}",
+        "Pause, s": lambda x: f"{x.total('pause'):.1f}",
+    }
     rows = []
     for name, (run, *_) in results.items():
         both = (run["etcd"], run["tree"])
         cells = [
-            " / ".join(format(x.total(measure), form) if x.strikes else "unfinished" for x in both)
-            for measure, form in forms.items()
+            " / ".join(cell(x) if x.strikes else "unfinished" for x in both)
+            for cell in columns.values()
         ]
         rows.append([f"`{name}`", str(max(len(x.strikes) for x in both)), *cells])
-    heads = ["Strikes", "Failed calls", "Lost leases", "Ended watches", "Pause, s"]
-    return markdown(["Event and condition (etcd / zetcd)", *heads], rows)
+    return markdown(["Event and condition (etcd / zetcd)", "Strikes", *columns], rows)
 
 
 def conclusion(runs: list[Run], judge: Judge) -> str:

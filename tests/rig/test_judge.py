@@ -154,9 +154,12 @@ def test_losses_are_listed_even_if_both_systems_have_them() -> None:
 
 
 def test_the_published_table_names_etcd_first_and_shows_who_did_not_finish() -> None:
-    ours = outcome(Counts(failed_calls=1200, pause=1), Counts(lost_leases=3, pause=2))
+    ours = outcome(Counts(1500, failed_calls=1200, pause=1), Counts(600, lost_leases=3, pause=2))
     row = report.published({"a/b": [{"tree": ours, "etcd": STUCK}]}).splitlines()[2]
-    assert row.replace("unfinished", "-") == "| `a/b` | 2 | - / 1,200 | - / 3 | - / 0 | - / 1.5 |"
+    assert (
+        row.replace("unfinished", "-")
+        == "| `a/b` | 2 | - / 1,200 of 2,100 | - / 3 | - / 0 | - / 1.5 |"
+    )
 
 
 @pytest.mark.parametrize(("requests", "elections", "extra"), [(0, 0, 0), (1, 1, 0), (5, 9, 8)])

@@ -27,5 +27,5 @@ def test_the_overview_has_one_panel_which_counts_the_calls_that_a_stall_failed(t
     made = published()
     made.versions = {"etcd": "v3.7.5", "zetcd": "0.9.0 compiled"}
     (panel,) = write_plots(made, tmp_path).values()
-    assert "etcd 3.7.5: 1 failed" in panel.read_text()
-    assert "zetcd 0.9.0: 0 failed" in panel.read_text()
+    assert "etcd 3.7.5: 1 of 4 failed" in panel.read_text()
+    assert "zetcd 0.9.0: 0 of 4 failed" in panel.read_text()

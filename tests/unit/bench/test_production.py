@@ -7,7 +7,15 @@ import pytest
 
 from bench import experiments
 from bench.guard import ROOT
-from bench.production.parts import BUSY_PUT, FAILED, PARTS, SENT, Plan, milliseconds
+from bench.production.parts import (
+    BUSY_PUT,
+    FAILED,
+    FAILED_UNDER_LOAD,
+    PARTS,
+    SENT,
+    Plan,
+    milliseconds,
+)
 from bench.production.report import blocks_of, comparison
 from bench.report.publishing import documents
 from bench.session import Options
@@ -23,18 +31,28 @@ def rounds_of(row, *pairs):
 
 
 def test_ratios_are_formed_within_each_round():
-    _, row, _ = comparison("one", rounds_of(BUSY_PUT, (1, 3), (2, 2), (4, 8)), PLAN)
+    _, row = comparison("one", rounds_of(BUSY_PUT, (1, 3), (2, 2), (4, 8)), PLAN)
     assert row[1:] == ("2.00", "3.00", "2.00x [1.00 to 3.00]")
 
 
 def test_a_percentile_that_failed_has_no_ratio():
-    _, row, _ = comparison("one", rounds_of(BUSY_PUT, (1, math.inf)), PLAN)
+    _, row = comparison("one", rounds_of(BUSY_PUT, (1, math.inf)), PLAN)
     assert row[1:] == ("1.00", "failed", "-")
 
 
 def test_a_failure_in_one_round_reaches_the_manual():
     blocks = blocks_of("sudden", rounds_of(FAILED, (9, 0), (9, 2), (9, 0)), PLAN)
-    assert f"| {FAILED.label} | 27 | 2 |" in blocks["sudden"]
+    assert f"| {FAILED.label} | 27 of 30 | 2 of 30 |" in blocks["sudden"]
+
+
+def test_each_system_fails_out_of_its_own_puts():
+    etcd = msgspec.structs.replace(report(90), operations=1200, errors={"timeout": 7, "refused": 3})
+    zetcd = msgspec.structs.replace(report(90), operations=5000)
+    reports = {"etcd": etcd, "zetcd": zetcd}
+    rounds = [{name: {SENT: x.sent, FAILED_UNDER_LOAD: x.failed} for name, x in reports.items()}]
+    assert blocks_of("three", rounds, PLAN)["production/three"].splitlines()[2:] == [
+        "| failed puts under that load | 10 of 1,210 | 0 of 5,000 |"
+    ]
 
 
 def test_a_failed_call_counts_as_the_slowest():

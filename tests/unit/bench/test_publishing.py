@@ -75,17 +75,19 @@ def test_no_published_table_has_more_than_six_columns() -> None:
 def test_the_manual_counts_the_failed_calls_of_each_client() -> None:
     blocks = blocks_of(published())
     assert cells(blocks["outages"]) == [
-        ["1 / 0", "0 / 0", "0 / 0", "1 / 0"],
-        ["3 / 0", "0 / 0", "0 / 0", "3 / 0"],
+        ["1 of 1 / 0 of 1", "0 of 2 / 0 of 2", "0 of 1 / 0 of 1", "1 of 4 / 0 of 4"],
+        ["3 of 3 / 0 of 3", "0 of 6 / 0 of 6", "0 of 3 / 0 of 3", "3 of 12 / 0 of 12"],
     ]
+    for name in ("slow-disks", "cloud-disks"):
+        assert {row[3] for row in cells(blocks[name])} == {"0 of 4 / 0 of 4"}
     assert cells(blocks["pauses"]) == [["100"] * 2, ["200"] * 2, ["900"] * 2]
 
 
 def test_each_count_in_the_readme_says_whose_calls_it_counts() -> None:
     assert blocks_of(published())["overview"].splitlines() == [
-        "| Median pause of writes when the leader's process is killed, ms | 200 | 200 |",
-        "| Calls that fail in 3 kills of the leader, excluding clients that know only the leader | 0 | 0 |",
-        "| Calls that fail in a 60 s stall of the leader's disk, of all clients | 1 | 0 |",
+        "| Median write pause when the leader's process is killed, ms | 200 | 200 |",
+        "| Failed calls in 3 kills of the leader, excluding clients that know only the leader | 0 of 9 | 0 of 9 |",
+        "| All clients' failed calls in a 60 s stall of the leader's disk | 1 of 4 | 0 of 4 |",
         "| Median put with a delay of 100 ms on all disks, ms | 2.00 | 2.00 |",
     ]
     row = blocks_of(Session("", "", curve=curve()))["overview/busy"]
@@ -97,6 +99,13 @@ def test_the_readme_is_short() -> None:
     table = text.partition("<!-- bench: overview -->")[2].partition("<!--")[0].strip()
     assert [len(row) for row in cells(table)] == [2] * 7
     assert len(text.split()) <= 1000
+
+
+def test_the_readme_stays_short_when_the_sweep_is_measured_again() -> None:
+    saved = json.loads((ROOT / "bench/results/sweep/summary.json").read_text())
+    text, rows = (ROOT / "README.md").read_text(), "\n".join(saved["blocks"]["overview"])
+    assert rows in text
+    assert len(text.replace(rows, blocks_of(published())["overview"]).split()) <= 1000
 
 
 def test_only_a_complete_sweep_at_the_light_load_is_published() -> None:

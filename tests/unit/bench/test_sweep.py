@@ -79,6 +79,7 @@ def test_a_quick_failure_is_no_quick_call_and_counts_after_the_fault_too():
     ]
     sums = sums_of(calls, began=100, seconds=10)
     assert (sums.count, sums.failed, sums.failed_late, sums.failed_gets) == (2, (0, 0, 0, 2), 1, 1)
+    assert sums.sent == (2, 0, 0, 2)
     assert (sums.latency_ms["put p99"], sums.latency_ms["get p50"]) == (2, 5000)
     assert timeline_of(calls, began=100) == (Second(0, 1, 0, 2), Second(1, 1, 1, 5000))
 
