@@ -46,6 +46,7 @@ _MACHINES: Final = ("x86_64", "aarch64")
 #: The minor version of the oldest glibc 2.x release that portable wheels support.
 _GLIBC: Final = 28
 #: The compiler's optimization level. -O2 takes twice as long to compile and has no measurable benefit.
+#: -O0 for tests would make the code several times slower, and would test a build that nobody runs.
 _OPTIMISATION: Final = "1"
 #: Compiler flags that are added to the user's CFLAGS and replace the interpreter's defaults. They make integer overflow
 #: wrap, omit debug information, disable the assertions in Python's headers (but not ours), and allow direct calls

@@ -12,6 +12,7 @@ For example, if blocks start at keys a, f and m, the range [c, z) is counted as 
 
 A count at a revision never changes, so a reader keeps a copy of the blocks for each revision at which it counts
 (`KeyBlocks.at`). It scans only the blocks that had changed before it made the copy, and each of them only once.
+Undoing the later changes would need no copy, but each page of a list would then read every write since its revision.
 
 `KeyCounts` (`zetcd.core.mvcc.key_count`) maintains the counts. It also records, in the META table, the last log entry
 that the counts reflect. Version 0.1.0 does not maintain the counts. If the recorded entry is not the last one applied,

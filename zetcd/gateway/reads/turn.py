@@ -35,7 +35,8 @@ class RevisionBounds(NamedTuple):
 class RevisionTimes:
     """Samples the store's revision over time using bounded memory. Older samples are spaced further apart.
 
-    The store itself has no timestamps, so these samples are used to map between revisions and times.
+    The store itself has no timestamps, so these samples are used to map between revisions and times. They do not
+    survive a restart. Storing times would change the format of every record, and the members' clocks differ.
 
     >>> times = RevisionTimes()
     >>> for second, revision in ((100, 7), (110, 7), (112, 9)):

@@ -33,7 +33,8 @@ CALL_BYTES: Final = 4096
 _PERIOD_SECONDS: Final = 10.0
 #: Sampling periods older than this are discarded. The remaining ones cover one minute on average.
 _RETENTION_SECONDS: Final = 65.0
-#: Number of samples to take before moving on to the next interval in `_DISTANCES`.
+#: Number of samples to take before moving on to the next interval in `_DISTANCES`. The first step counts every call,
+#: which makes light load exact and costs no more in total than sampling does on a busy gateway.
 _STEP_SAMPLES: Final = 48
 #: The sequence of mean sampling intervals, in calls. An interval of 0 means that every call is sampled.
 _DISTANCES: Final = (0, 8, 64, 256, 512)
@@ -137,7 +138,10 @@ class TrafficSampler:
         self._fresh.append(("", user, self.address_of(call, credentials), prefix_of(key), usage))
 
     def address_of(self, call: int, credentials: Credentials) -> str:
-        """Return a client's address, in the same format for both protocols."""
+        """Return a client's address, in the same format for both protocols.
+
+        It has no port, because ZeroMQ reports none, and a client that reconnects would appear as many clients.
+        """
         return self._clients.host_at(call, credentials).strip("[]").removeprefix("::ffff:")
 
     def _add_sample(self, pending: Pending, usage: Usage) -> None:
