@@ -87,7 +87,9 @@ def _section(name: str) -> str:
         described = _MESSAGES[name]
         # The request's section already links to its response.
         about = re.sub(r"^The response to an? \w+Request\. ?", "", described["about"])
-        lead, items = f"{_identity(name)}. {about}", _fields(described)
+        lead, items = f"{_identity(name)}. {about}".rstrip(), _fields(described)
+        if described["fields"] and not items:
+            lead += " It has only the header."
     else:
         described = SCHEMA["enums"][name]
         lead, meanings = described["about"], described.get("meanings", {})
@@ -95,7 +97,7 @@ def _section(name: str) -> str:
             f"{value}. `{key}`" + (f": {meanings[key]}" if key in meanings else "")
             for key, value in described["values"].items()
         ]
-    parts = (f"### {name}", lead.rstrip(), "\n".join(items))
+    parts = (f"### {name}", lead, "\n".join(items))
     return "".join(f"{part}\n\n" for part in parts if part)
 
 
