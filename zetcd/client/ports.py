@@ -26,9 +26,13 @@ _PROBE_SECONDS: Final = 3.0
 _SILENCE_SECONDS: Final = 0.3
 _READ_BYTES: Final = 4096
 #: The signature that starts a ZMTP 3.0 greeting (RFC 23). It is followed by the version, the security mechanism and
-#: zero padding.
+#: padding.
 _ZMTP_SIGNATURE: Final = b"\xff" + bytes(8) + b"\x7f"
-_ZMTP_GREETING: Final = (_ZMTP_SIGNATURE + b"\x03\x00NULL").ljust(64, b"\0")
+#: ZeroMQ ignores the padding. Ours ends like an HTTP request, so that a web server rejects the greeting at once instead
+#: of waiting for the rest of the line.
+_ZMTP_GREETING: Final = (_ZMTP_SIGNATURE + b"\x03\x00NULL").ljust(
+    49, b"\0"
+) + b" / HTTP/1.1\r\n\r\n"
 _ZMTP_READY: Final = b"\x05READY"
 #: The number of greeting bytes that a peer must receive before it sends its security mechanism.
 _ZMTP_VERSION_BYTES: Final = 12
@@ -106,8 +110,10 @@ def _service(zmtp_answer: bytes, host: str, port: int, patience: float = 0.0) ->
     if zmtp_answer.startswith(_ZMTP_SIGNATURE[:1]):
         # Only peer ports use a PULL socket. ZeroMQ sends the socket type after its greeting.
         return PortService.PEERS if b"PULL" in zmtp_answer else PortService.NATIVE
-    question = f"GET /version HTTP/1.1\r\nHost: {host}\r\nConnection: close\r\n\r\n".encode()
-    answer = _send_probe(host, port, question, b"\n", patience=patience).data
+    answer = zmtp_answer
+    if not answer.startswith(b"HTTP/"):
+        question = f"GET /version HTTP/1.1\r\nHost: {host}\r\nConnection: close\r\n\r\n".encode()
+        answer = _send_probe(host, port, question, b"\n", patience=patience).data
     if answer.startswith(b"HTTP/") and b"HTTPS" not in answer:
         return PortService.ETCD
     return PortService.ETCD_TLS if _speaks_tls(host, port, patience) else PortService.UNKNOWN
@@ -138,8 +144,8 @@ def is_encrypted(host: str, port: int) -> bool | None:
     return False if b"NULL" in greeting else None
 
 
-def diagnose_endpoints(endpoints: Sequence[str], *, has_keys: bool = False) -> str:
-    """Describe the problem if no endpoint that can be reached speaks the native protocol. Otherwise, return "".
+def diagnose_endpoints(endpoints: Sequence[str], *, has_keys: bool = False) -> dict[str, str]:
+    """Return the problem of each endpoint that cannot work as it is written. One that is merely down has none.
 
     Without this check, ZeroMQ would wait indefinitely for a response and the call would time out.
 
@@ -147,15 +153,12 @@ def diagnose_endpoints(endpoints: Sequence[str], *, has_keys: bool = False) -> s
         endpoints: the endpoints to check, in the form ``tcp://host:port``.
         has_keys: whether the client is configured to use encryption.
     """
-    # The problem with each endpoint, "" if none is known, or None if the endpoint cannot be reached.
-    found: dict[str, str | None] = dict.fromkeys(endpoints, "")
+    found = dict.fromkeys(endpoints, "")
     is_reached = threading.Event()
 
     def probe(endpoint: str) -> None:
-        try:
+        with contextlib.suppress(OSError):
             found[endpoint] = _diagnosis(*address_of(endpoint), has_keys, is_reached.set)
-        except OSError:
-            found[endpoint] = None
 
     probers = [threading.Thread(target=probe, args=(each,), daemon=True) for each in found]
     for prober in probers:
@@ -164,9 +167,7 @@ def diagnose_endpoints(endpoints: Sequence[str], *, has_keys: bool = False) -> s
     if is_reached.wait(_TIMEOUT_SECONDS / 2):
         for prober in probers:
             prober.join(_PROBE_SECONDS)
-    if "" in found.values() or not any(found.values()):
-        return ""
-    return "; ".join(f"{each}: {told or 'cannot connect'}" for each, told in found.items())
+    return {each: problem for each, problem in found.items() if problem}
 
 
 def _diagnosis(host: str, port: int, has_keys: bool, on_reached: Callable[[], object]) -> str:
@@ -221,7 +222,7 @@ def _refuses_http2(host: str, port: int) -> bool:
 
 
 def _zmtp_response(host: str, port: int, on_reached: Callable[[], object] = bool) -> bytes:
-    """Return the handshake bytes sent by a ZeroMQ server, or empty bytes for any other kind of server.
+    """Return the handshake bytes sent by a ZeroMQ server, or whatever another kind of server answers.
 
     A server that requires encryption closes the connection as soon as it has read our full greeting, so its own
     greeting may be lost. The connection remains open as long as we have not sent our security mechanism.
@@ -244,7 +245,7 @@ def _send_probe(
     *,
     patience: float = 0.0,
 ) -> _ProbeResponse:
-    """Send a probe and return the response, reading until ``end`` appears or no more data arrives.
+    """Send a probe and return the response, reading until ``end``, an HTTP status line, or silence.
 
     Raises:
         OSError: the connection could not be established.
@@ -256,7 +257,7 @@ def _send_probe(
         connection.settimeout(silence + patience)
         try:
             connection.sendall(question)
-            while end not in answer:
+            while (b"\n" if answer.startswith(b"HTTP/") else end) not in answer:
                 data = connection.recv(_READ_BYTES)
                 if not data:
                     return _ProbeResponse(answer, is_ended=True)

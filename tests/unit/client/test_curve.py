@@ -13,7 +13,7 @@ import zmq
 from tests.unit.client.scripted_server import ScriptedServer
 from zetcd.client import AsyncClient, Client, ClientOptions
 from zetcd.client.curve import CurveOptions
-from zetcd.client.ports import diagnose_endpoints
+from zetcd.client.ports import CLEAR, ENCRYPTED, diagnose_endpoints
 from zetcd.common.keys.curve import write_keys
 from zetcd.errors import InvalidArgument, NotConnected
 from zetcd.runtime.native_keys import NativeKeys
@@ -46,7 +46,7 @@ def test_a_client_with_the_right_keys(files: Path) -> None:
     with server(files) as member, Client(member.endpoint, options=options(files)) as client:
         client.put(b"k", b"v")
         assert client.get(b"k").kvs[0].value == b"v"
-        assert diagnose_endpoints([member.endpoint], has_keys=True) == ""
+        assert diagnose_endpoints([member.endpoint], has_keys=True) == {}
 
 
 @pytest.mark.parametrize(
@@ -89,7 +89,7 @@ def test_keys_at_a_port_that_speaks_clear_text(files: Path) -> None:
     with ScriptedServer() as member, Client(member.endpoint, options=options(files)) as client:
         with pytest.raises(NotConnected, match=r"unencrypted, but keys were specified \(cacert\)"):
             client.put(b"k", b"v")
-        assert "is unencrypted" in diagnose_endpoints([member.endpoint], has_keys=True)
+        assert diagnose_endpoints([member.endpoint], has_keys=True) == {member.endpoint: CLEAR}
 
 
 def test_keys_are_not_blamed_at_a_proxy_whose_member_is_down(files: Path) -> None:
@@ -109,8 +109,7 @@ def test_keys_are_not_blamed_at_a_proxy_whose_member_is_down(files: Path) -> Non
 
 def test_no_keys_at_an_encrypted_port_are_noticed_before_connecting(files: Path) -> None:
     with server(files) as member, ScriptedServer() as other:
-        assert "requires encryption" in diagnose_endpoints([member.endpoint])
-        assert diagnose_endpoints([member.endpoint, other.endpoint]) == ""
+        assert diagnose_endpoints([member.endpoint, other.endpoint]) == {member.endpoint: ENCRYPTED}
 
 
 def test_one_endpoint_that_takes_the_client_is_enough(files: Path) -> None:

@@ -25,18 +25,22 @@ def test_ports_of_a_member() -> None:
         assert advice("tcp", HOST, etcd).endswith(f"use http://{HOST}:{etcd} (unencrypted)")
         assert "peer port" in advice("tcp", HOST, peers)
         urls = [f"tcp://{HOST}:{port}" for port in (etcd, peers)]
-        assert all(url in diagnose_endpoints(urls) for url in urls)
-        # No problem is reported if at least one endpoint is correct.
-        assert diagnose_endpoints([*urls, f"tcp://{HOST}:{native}"]) == ""
+        others = [f"tcp://{HOST}:{port}" for port in (free_port(), native)]
+        assert list(diagnose_endpoints([*others, *urls])) == urls
 
 
-def test_a_member_that_is_down_does_not_hide_the_wrong_port_of_another():
-    with zeromq(zmq.ROUTER) as native, stream(web) as etcd:
-        down, wrong, right = (f"tcp://{HOST}:{port}" for port in (free_port(), etcd, native))
-        told = diagnose_endpoints([down, wrong])
-        assert told.startswith(f"{down}: cannot connect; {wrong}: ")
-        assert told.endswith(f"use http://{HOST}:{etcd} (unencrypted)")
-        assert diagnose_endpoints([down, wrong, right]) == ""
+def test_one_connection_identifies_a_web_server_that_waits_for_a_whole_request():
+    requests = []
+
+    def serve(connection):
+        with connection.makefile("rb") as lines:
+            requests.append(lines.readline())
+            if requests[-1].endswith(b" HTTP/1.1\r\n") and lines.readline() == b"\r\n":
+                connection.sendall(b"HTTP/1.1 400 Bad Request\r\n\r\n")
+
+    with stream(serve) as port:
+        assert service_at(HOST, port) is PortService.ETCD
+    assert len(requests) == 1
 
 
 def test_a_port_that_serves_grpc_again_is_not_called_a_wrong_port():
@@ -61,13 +65,14 @@ def test_a_port_with_tls(tmp_path: Path) -> None:
     with stream(serve) as port:
         assert service_at(HOST, port) is PortService.ETCD_TLS
         assert advice("http", HOST, port).endswith(f"use https://{HOST}:{port}")
-        assert diagnose_endpoints([f"tcp://{HOST}:{port}"]).endswith(f"use https://{HOST}:{port}")
+        (problem,) = diagnose_endpoints([f"tcp://{HOST}:{port}"]).values()
+        assert problem.endswith(f"use https://{HOST}:{port}")
 
 
 def test_whoever_is_not_there_is_left_to_the_client() -> None:
     port = free_port()
     assert service_at(HOST, port) is PortService.UNKNOWN
-    assert diagnose_endpoints([f"tcp://{HOST}:{port}"]) == ""
+    assert diagnose_endpoints([f"tcp://{HOST}:{port}"]) == {}
 
 
 @pytest.mark.parametrize("scheme", ["tcp", "http", "https"])

@@ -13,11 +13,14 @@ from zetcd.client.call import Call
 from zetcd.client.connection import SessionState
 from zetcd.client.options import starting_at
 from zetcd.client.ports import diagnose_endpoints
+from zetcd.commands.zetcdctl.exits import warn
 from zetcd.errors import Canceled, NotConnected
 from zetcd.messages.cluster import StatusRequest
 
 #: How long an endpoint is dialled before the next one is dialled too, so that a nearby first endpoint is preferred.
 _HEAD_START_SECONDS: Final = 0.25
+#: The largest part of the timeout that a silent endpoint may cost, because a distant member needs the rest.
+_HEAD_START_SHARE: Final = 0.05
 #: The time that a call gets after the dialling has used up the timeout, so that it can report the reason.
 _CALL_SECONDS_MIN: Final = 0.05
 #: The time that a call gets at least if a member has answered. With less, a write would be sent only to be abandoned.
@@ -55,7 +58,7 @@ class _Dialler(Client):
 def dial(options: ClientOptions, seconds: float) -> Client:
     """Return a client of the first endpoint to answer. Dialling and the client's first call share ``seconds``.
 
-    If none answers, that call reports why.
+    If none answers, that call reports why, and a warning names each endpoint that is known to be wrong.
 
     Raises:
         NotConnected: none of the ports serves the native protocol.
@@ -77,18 +80,20 @@ def dial(options: ClientOptions, seconds: float) -> Client:
 def _race(diallers: list[_Dialler], options: ClientOptions, deadline: float) -> _Dialler:
     """Add a dialler for one endpoint after another, until one has an answer or the cause of the silence is known."""
     ended: SimpleQueue[_Dialler | str] = SimpleQueue()
+    problems: list[str] = []
+
+    def diagnose() -> None:
+        problems[:] = found = _problems(options)
+        # Any other endpoint may be down only briefly.
+        if len(found) == len(set(options.endpoints)):
+            ended.put("; ".join(found))
 
     def run(dialler: _Dialler) -> None:
         with suppress(Canceled):
             dialler.dial(deadline)
-            if dialler.has_answer or time.monotonic() >= deadline:
-                ended.put(dialler)
-            else:
-                ended.put(_diagnosis(options) or dialler)
-
-    def diagnose() -> None:
-        if reason := _diagnosis(options):
-            ended.put(reason)
+            if not dialler.has_answer and time.monotonic() < deadline:
+                diagnose()
+            ended.put(dialler)
 
     def outcome(seconds: float) -> _Dialler | None:
         with suppress(Empty):
@@ -98,7 +103,7 @@ def _race(diallers: list[_Dialler], options: ClientOptions, deadline: float) -> 
             return found if found.has_answer else diallers[0]
         return None
 
-    share = (deadline - time.monotonic()) / (2 * len(options.endpoints))
+    share = (deadline - time.monotonic()) * min(_HEAD_START_SHARE, 0.5 / len(options.endpoints))
     for position, endpoint in enumerate(options.endpoints):
         if position:
             diallers.append(_Dialler(options=starting_at(options, endpoint)))
@@ -106,10 +111,14 @@ def _race(diallers: list[_Dialler], options: ClientOptions, deadline: float) -> 
         if found := outcome(min(_HEAD_START_SECONDS, share)):
             return found
     threading.Thread(target=diagnose, daemon=True).start()
-    return outcome(deadline - time.monotonic()) or diallers[0]
+    chosen = outcome(deadline - time.monotonic()) or diallers[0]
+    for problem in () if chosen.has_answer else problems:
+        warn(problem)
+    return chosen
 
 
-def _diagnosis(options: ClientOptions) -> str:
+def _problems(options: ClientOptions) -> list[str]:
     if not all(each.startswith("tcp://") for each in options.endpoints):
-        return ""
-    return diagnose_endpoints(options.endpoints, has_keys=bool(options.curve.server_keys_file))
+        return []
+    found = diagnose_endpoints(options.endpoints, has_keys=bool(options.curve.server_keys_file))
+    return [f"{endpoint}: {problem}" for endpoint, problem in found.items()]
