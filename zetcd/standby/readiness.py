@@ -268,7 +268,11 @@ class EtcdEndpoints:
                     yield from self.check_certificates(address)
 
     def _check_url(self, address: WebAddress, fence: SourceFence) -> Iterator[str]:
-        source = SourceClient(replace(self._options, endpoints=(str(address),)))
+        try:
+            source = SourceClient(replace(self._options, endpoints=(str(address),)))
+        except InvalidArgument as error:
+            yield f"Cannot check {address}, which the source advertises: {error.detail}."
+            return
         self._sources[address] = self._stack.enter_context(source)
         try:
             status = source.call("Maintenance/Status", pb.StatusRequest(), pb.StatusResponse)

@@ -131,6 +131,16 @@ class _Certificates:
         return self._context
 
 
+def _check_encryption(addresses: Sequence[WebAddress], tls: TlsOptions) -> None:
+    """Refuse certificates that would be ignored, because their owner counts on encryption."""
+    clear = [each for each in addresses if each.scheme != "https"]
+    if clear and (tls.ca_file or tls.cert_file or tls.key_file):
+        raise InvalidArgument(
+            f"the TLS options would be ignored for the source {clear[0]}: use https://, or remove --cacert, --cert "
+            "and --key from the command, the environment and standby.env"
+        )
+
+
 class SourceClient:
     """A connection to the source cluster, opened on first use.
 
@@ -147,11 +157,12 @@ class SourceClient:
             host: the host name in the local source member's certificate; see `SourceOptions.host_of`.
 
         Raises:
-            InvalidArgument: ``options`` specifies an invalid endpoint or an unusable file.
+            InvalidArgument: ``options`` specifies an invalid endpoint, or a file that is unusable or would be ignored.
         """
         self._options = options
         self.pass_to = pass_to
         addresses = [parse_web_address(each) for each in options.endpoints]
+        _check_encryption(addresses, options.tls)
         has_tls = any(each.scheme == "https" for each in addresses)
         self._tls = _Certificates(options.tls) if has_tls else None
         #: The addresses to try, in order, each paired with the host name expected in its certificate.

@@ -13,12 +13,14 @@ import pytest
 
 from zetcd.commands.etcd.command_line import UsageError
 from zetcd.commands.standby.etcd_process import read_settings
+from zetcd.config import Config, TransportSecurity
 from zetcd.config.loading import bootstrap_config_from_table
 from zetcd.setup import units
 from zetcd.setup.host import Host
 from zetcd.setup.report import SetupError
 from zetcd.setup.standby import files, layout
 from zetcd.setup.standby.next_steps import edit_command
+from zetcd.setup.standby.prepare import _with_default_tls
 from zetcd.standby import variables
 from zetcd.standby.local_etcd import LocalEtcd, with_files
 from zetcd.standby.source import SourceOptions
@@ -136,3 +138,12 @@ def test_the_replicators_unit_is_that_of_the_manual():
     command = "/opt/zetcd/bin/zetcd standby run /etc/zetcd/config.toml"
     made = units.REPLICATOR.format(command=command, variables="/etc/zetcd/standby.env")
     assert (Path(__file__).parents[3] / "deploy/zetcd-standby.service").read_text().endswith(made)
+
+
+@pytest.mark.parametrize(("scheme", "ca_file"), [("http", ""), ("https", "ca.pem")])
+def test_the_replicator_gets_the_ca_of_etcd_only_if_etcd_serves_tls(scheme, ca_file):
+    etcd = Config(
+        listen_client_urls=(f"{scheme}://127.0.0.1:2379",),
+        client_transport_security=TransportSecurity(trusted_ca_file="ca.pem"),
+    )
+    assert _with_default_tls(SourceOptions(()), etcd).tls.ca_file == ca_file

@@ -1,10 +1,12 @@
-"""Tests for choosing the host name used to verify the certificate of the ``pass-to`` member."""
+"""Tests for the TLS options of the connection to the source."""
 
 from __future__ import annotations
 
 import pytest
 
-from zetcd.standby.source import SourceOptions
+from zetcd.client.web import TlsOptions
+from zetcd.errors import InvalidArgument
+from zetcd.standby.source import SourceClient, SourceOptions
 
 
 @pytest.mark.parametrize(
@@ -18,3 +20,11 @@ from zetcd.standby.source import SourceOptions
 )
 def test_it_is_the_name_of_this_machine(advertised, host):
     assert SourceOptions(("https://node1:2379", "https://node2:2379")).host_of(advertised) == host
+
+
+@pytest.mark.parametrize("file", ["ca_file", "cert_file", "key_file"])
+@pytest.mark.parametrize("others", [(), ("https://node1:2379",)])
+def test_tls_files_are_refused_for_an_unencrypted_source(file, others):
+    options = SourceOptions((*others, "http://node2:2379"), TlsOptions(**{file: "some.pem"}))
+    with pytest.raises(InvalidArgument, match="http://node2:2379"):
+        SourceClient(options)

@@ -11,7 +11,7 @@ from typing import Final, NamedTuple
 
 from zetcd.config import Config, config_from_table, load_config
 from zetcd.config.loading import contains_log
-from zetcd.config.urls import HostPort
+from zetcd.config.urls import HostPort, is_secure
 from zetcd.errors import ExitCode, NotConnected
 from zetcd.messages.standby import StandbyQuery, StandbyStatus
 from zetcd.runtime.standby_socket import MemberSocket
@@ -236,6 +236,8 @@ class Preparation:
 
 def _with_default_tls(credentials: SourceOptions, etcd: Config) -> SourceOptions:
     """Fill in missing TLS options with etcd's own CA and certificate, as etcd's JSON gateway does."""
+    if not any(map(is_secure, etcd.listen_client_urls)):
+        return credentials
     tls, own = credentials.tls, etcd.client_transport_security
     tls = replace(tls, ca_file=tls.ca_file or own.trusted_ca_file)
     if requires_certificates(etcd) and not tls.cert_file:
