@@ -71,8 +71,9 @@ def dump_command(
 ) -> None:
     """Print and verify a member's write-ahead log.
 
-    DIRECTORY is either a data directory or its wal subdirectory. The exit code is 4 if the log is corrupt. A torn write
-    at the end of the log is not considered corruption, and is discarded the next time the member starts.
+    DIRECTORY is either a data directory or its wal subdirectory. The exit code is 4 if the log is corrupt or has lost
+    writes that the member had synced, and 1 if there is no log. A torn write at the end of the log is not considered
+    corruption, and is discarded the next time the member starts. In a copy, a lost end cannot be detected.
     """
     try:
         for row in dump_rows(log_directory(directory), with_entries=with_entries):
@@ -98,6 +99,7 @@ def dump_rows(directory: str, *, with_entries: bool) -> Iterator[Row]:
 
     Raises:
         WalCorruption: the log is corrupt. All rows up to the point of corruption are yielded first.
+        OSError: the log cannot be read, or does not exist.
     """
     from zetcd.runtime.files.durable import OSFileSystem  # noqa: PLC0415 - see the top
     from zetcd.runtime.files.log_scan import Gap, LogScan, SegmentBegin, SegmentEnd  # noqa: PLC0415
@@ -109,7 +111,7 @@ def dump_rows(directory: str, *, with_entries: bool) -> Iterator[Row]:
             replay.begin(event.header)
             yield _segment_row(event.header)
         elif isinstance(event, SegmentEnd):
-            replay.end = event
+            replay.finish(event)
         elif not isinstance(event, Gap):
             replay.take(event)
             header = event.batch.header
@@ -126,12 +128,16 @@ class _Replay:
         self._index: LogIndex | None = None
         self._segment = 0
         self._segments_count = self._batches_count = self._entries_count = 0
-        self.end: SegmentEnd | None = None
+        self._synced_offset = 0
+        self._end: SegmentEnd | None = None
 
     def begin(self, header: SegmentHeader) -> None:
         """Start replaying the next segment."""
         from zetcd.core.wal.log_index import LogIndex  # noqa: PLC0415 - see the top
+        from zetcd.offline.check.log_check import synced_offset  # noqa: PLC0415
 
+        # Read the offset before the batches, because a running member may still be appending to the segment.
+        self._synced_offset = synced_offset(self._scan, header)
         if self._index is None:
             self._index = LogIndex(
                 first_index=header.first_index, previous_term=header.previous_term
@@ -154,11 +160,20 @@ class _Replay:
             raise self._scan.error(error.detail) from None
         self._batches_count += 1
 
+    def finish(self, end: SegmentEnd) -> None:
+        """Verify that the segment still has everything that the member had synced."""
+        from zetcd.runtime.files.log_recovery import refuse_lost_end  # noqa: PLC0415 - see the top
+
+        refuse_lost_end(self._scan, end, self._synced_offset)
+        self._end = end
+
     def summary(self) -> Row:
         """Verify the log as a whole, and return the summary row."""
-        index, end = self._index, self.end
+        index, end = self._index, self._end
         if index is None or end is None:
-            return Row("summary", facts={"verified": "no segments here"})
+            raise FileNotFoundError(
+                f"{self._scan.directory} has no segments: specify the member's data-dir or wal-dir"
+            )
         try:
             index.check_recovered()
         except WalCorruption as error:

@@ -27,7 +27,7 @@ from zetcd.messages.raft import (
 )
 from zetcd.messages.storage import StorageAppend
 from zetcd.runtime.files.durable import OSFileSystem
-from zetcd.runtime.files.log_storage import LogOptions, open_log
+from zetcd.runtime.files.log_storage import LOCK_NAME, LogOptions, open_log
 
 SECRET = b"a value of a client"
 
@@ -118,9 +118,23 @@ def test_corruption_has_its_exit_code_and_says_where(directory: Path) -> None:
     assert first.read_bytes() == content
 
 
-def test_an_empty_directory_is_no_error(tmp_path: Path) -> None:
+@pytest.mark.parametrize("left_bytes", [0, 20])
+def test_a_log_that_has_lost_a_synced_batch_is_corrupt(tmp_path, left_bytes):
+    options = LogOptions(0xC1, 0xA1, segment_bytes=8192).identified_by(tmp_path / LOCK_NAME)
+    storage = open_log(OSFileSystem(), str(tmp_path), options)
+    storage.append([StorageAppend((LogEntry(EntryType.NORMAL, 1, 1),), HardState(1, 0xA1, 0))])
+    storage.append([StorageAppend((LogEntry(EntryType.NORMAL, 1, 2),))])
+    storage.close()
+    intact = dump(tmp_path, "--json")
+    assert intact.exit_code == 0
+    *_, last, _ = map(json.loads, intact.output.splitlines())
+    os.truncate(max(tmp_path.glob("*.wal")), last["offset"] + left_bytes)
+    assert dump(tmp_path).exit_code == ExitCode.CORRUPTION
+
+
+def test_a_directory_without_a_log_does_not_pass(tmp_path: Path) -> None:
     result = dump(tmp_path)
-    assert result.exit_code == 0
+    assert result.exit_code == ExitCode.FAILED
     assert "no segments" in result.output
 
 

@@ -213,8 +213,8 @@ def end_command(config_file: Path | None, data_dir: Path | None, wal_dir: Path |
     with exit_on_error():
         end_archiving(_member(config_file, data_dir, wal_dir))
     click.echo(
-        "Archiving is now disabled for this member. It is also disabled for the cluster, unless it is still "
-        "enabled for another member."
+        "Archiving is now disabled for this member. The other members follow when they next hear from it, "
+        "unless archiving is still enabled for one of them."
     )
 
 

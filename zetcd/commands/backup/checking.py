@@ -50,7 +50,8 @@ _HASH_SECONDS: Final = 600.0
 def list_command(url: str, *, is_json: bool, write_check: bool, may_ask_metadata: bool) -> None:
     """List the archives at URL.
 
-    The output shows what can be restored from each archive and which decryption keys are required.
+    The output shows what can be restored from each archive and which decryption keys are required. Any damage that
+    the command notices is listed too, but does not change the exit code. To check an archive, use zetcd backup verify.
     """
     import msgspec  # noqa: PLC0415
 

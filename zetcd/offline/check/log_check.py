@@ -140,7 +140,7 @@ class _Verification:
             self._content = LogContent(index, header.cluster_id, header.member_id, self._reader)
         self._segments[header.number] = Segment(header, header.seed, start_of(header))
         # Read the offset before the batches, because a running member may still be appending to the segment.
-        self._synced_offset = _synced_offset(self._scan, header)
+        self._synced_offset = synced_offset(self._scan, header)
         self._content.segments_count += 1
         self._progress("log segments", self._content.segments_count, self._names_count)
 
@@ -162,7 +162,7 @@ class _Verification:
         content.tail = end.verdict
 
 
-def _synced_offset(scan: LogScan, header: SegmentHeader) -> int:
+def synced_offset(scan: LogScan, header: SegmentHeader) -> int:
     """Return the offset up to which the member has recorded a segment as durable, or 0 if it is unknown."""
     wal_dir = Path(scan.directory)
     lock = wal_dir / LOCK_NAME
