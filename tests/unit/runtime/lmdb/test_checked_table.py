@@ -218,7 +218,7 @@ def test_a_count_does_not_take_the_versions_of_another_key(machine, tmp_path):
 def test_a_last_page_far_beyond_the_file_is_damage(machine, tmp_path, bit):
     machine.backend.close()
     content = bytearray((tmp_path / "data.mdb").read_bytes())
-    newest = max((0, PAGE), key=lambda at: transaction_of(content[at:]))
+    newest = max((0, PAGE), key=lambda at: transaction_of(bytes(content[at:])))
     content[newest + 136 + bit // 8] ^= 1 << bit % 8
     (tmp_path / "data.mdb").write_bytes(content)
     with pytest.raises(lmdb.CorruptedError, match="last page"):
