@@ -121,6 +121,7 @@ def test_the_sweep_slows_the_devices_under_the_members(tmp_path: Path) -> None:
     require_devices()
     program("etcd")
     program("loadgen")
+    (tmp_path / "dir").mkdir()
     arguments = ["sweep", "all:20ms:1@etcd", "--keys=100", "--rate=50", "--clients=3"]
     arguments += [f"--{name}={tmp_path / name}" for name in ("dir", "stores", "output")]
     arguments.append(f"--base-port={free_base_port(_PORTS_OF_A_CLUSTER)}")
