@@ -387,7 +387,7 @@ def restore_command(
         )
     click.echo(
         f"Restored revision {outcome.revision} into {config.data_dir} as member {config.member_id():x} of the new "
-        f"cluster {config.cluster_id():x}\n{start_instructions(config, with_token=True)}",
+        f"cluster {config.cluster_id():x}\n{start_instructions(config)}",
         nl=False,
     )
 

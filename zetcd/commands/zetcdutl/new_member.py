@@ -178,12 +178,12 @@ def running_command(without: tuple[str, ...] = ()) -> str:
     return shlex.join(words)
 
 
-def start_instructions(config: Config, *, with_token: bool = False) -> str:
+def start_instructions(config: Config) -> str:
     """Return instructions for starting the restored member with etcd flags or a zetcd configuration file."""
     settings = {"name": config.name, "data-dir": config.data_dir}
     if Path(config.wal_dir).parent != Path(config.data_dir):
         settings["wal-dir"] = config.wal_dir
-    if with_token:
+    if config.initial_cluster_token != DEFAULT_TOKEN:
         settings["initial-cluster-token"] = config.initial_cluster_token
     flags = shlex.join(word for key, value in settings.items() for word in (f"--{key}", value))
     if is_in_etcd_image():

@@ -107,7 +107,8 @@ def _check_addition(change: ConfChange, serving_state: LeaderView, rules: Rules)
         count = sum(each.is_learner for each in serving_state.members)
         if count >= rules.learners_max:
             raise TooManyLearners(
-                f"the cluster has {count}, and at most {rules.learners_max} are allowed"
+                f"the cluster has {count}, and max-learners is {rules.learners_max}: first promote or remove a "
+                "learner, with zetcdctl member promote or member remove"
             )
 
 

@@ -396,6 +396,14 @@ def test_the_order_and_notation_of_etcdutl(typed, code, said, file, monkeypatch,
     assert said in "".join(capsys.readouterr())
 
 
+def test_the_suggested_settings_include_a_token_that_is_not_the_default(file, tmp_path, capsys):
+    restore = ["snapshot", "restore", str(file), "--data-dir"]
+    assert run([*restore, str(tmp_path / "a"), "--initial-cluster-token=production"]) == 0
+    assert 'initial-cluster-token = "production"' in "".join(capsys.readouterr())
+    assert run([*restore, str(tmp_path / "b")]) == 0
+    assert "initial-cluster-token" not in "".join(capsys.readouterr())
+
+
 def test_etcdutl_restores_into_the_directory_of_etcd(file, monkeypatch, capsys):
     monkeypatch.chdir(file.parent)
     monkeypatch.setattr(sys, "argv", ["/usr/local/bin/etcdutl"])
