@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import re
+import shlex
 from pathlib import Path
 from typing import Final
 
@@ -15,6 +16,7 @@ _DIRECTORIES: Final = (_PACKAGE / "docs", _PACKAGE.parent / "docs")
 _FOLDERS: Final = (".", "coding", "reference", "internals")
 #: Also matches code blocks, so that shell comments are not mistaken for headings.
 _BLOCK_OR_HEADING: Final = re.compile(r"^```.*?^```|^(#+) ([^\n]+)", re.MULTILINE | re.DOTALL)
+_SUGGESTIONS_MAX: Final = 8
 
 
 def pages() -> dict[str, str]:
@@ -59,4 +61,27 @@ def _select(texts: dict[str, str], wanted: str, kind: str) -> str:
     for name, text in texts.items():
         if name.casefold() == wanted.casefold():
             return text
-    raise click.UsageError("\n  ".join([f"unknown {kind} {wanted!r}. Choose one of:", *texts]))
+    lines = [f"unknown {kind} {wanted!r}. Choose one of:", *(f"  {name}" for name in texts)]
+    if similar := _similar_sections(wanted):
+        lines += ["These sections have similar titles:", *(f"  {each}" for each in similar)]
+    raise click.UsageError("\n".join(lines))
+
+
+def _similar_sections(wanted: str) -> list[str]:
+    """Return the commands that show the sections whose titles share the most words with ``wanted``.
+
+    A word of the page's name counts too, and at least half of the words must match.
+    """
+    words = _words(wanted)
+    shared = {
+        shlex.join(["zetcd", "manual", name, title]): len(words & _words(f"{name} {title}"))
+        for name, text in pages().items()
+        for title in sections(text)
+        if words & _words(title)
+    }
+    most = max(len(words) / 2, max(shared.values(), default=0))
+    return [command for command, count in shared.items() if count >= most][:_SUGGESTIONS_MAX]
+
+
+def _words(text: str) -> set[str]:
+    return {word.removesuffix("s") for word in re.findall(r"\w+", text.casefold())}

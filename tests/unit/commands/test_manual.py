@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import re
+import shlex
 from pathlib import Path
 
 import pytest
@@ -37,6 +38,30 @@ def test_pages_are_listed_and_shown():
     assert manual("troubleshooting.md", "a full store").output.startswith("## A full store\n")
     refused = manual("../pyproject.toml")
     assert (refused.exit_code, "troubleshooting" in refused.output) == (2, True)
+
+
+@pytest.mark.parametrize(
+    ("asked", "page", "section"),
+    [
+        (["store-in-memory", "The budget"], "operations", "The store in memory"),
+        (["limits"], "users-and-roles", "Limits"),
+        (["security.md"], "setup", "Security"),
+        (["etcd-http"], "etcd-compatibility", "HTTP"),
+        (["earlier-releases"], "upgrade", "Steps for earlier releases"),
+        (["operations", "full stores"], "troubleshooting", "A full store"),
+    ],
+)
+def test_an_unknown_name_leads_to_the_sections_with_similar_titles(asked, page, section):
+    refused = manual(*asked)
+    suggested = re.findall(r"(?m)^  zetcd manual (.+)$", refused.output)
+    assert refused.exit_code == 2
+    assert [page, section] in map(shlex.split, suggested)
+
+
+@pytest.mark.parametrize("name", ["", "a-purple-giraffe"])
+def test_nothing_is_suggested_for_an_unrelated_name(name):
+    refused = manual(name)
+    assert (refused.exit_code, "similar" in refused.output) == (2, False)
 
 
 def test_the_pages_of_all_folders_are_listed_under_unique_names():
