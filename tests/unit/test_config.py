@@ -102,6 +102,12 @@ def test_the_runtime_directory_is_short_enough_for_sockets(tmp_path: Path) -> No
     assert far.runtime_dir != other.runtime_dir
 
 
+def test_a_long_temporary_directory_does_not_hold_the_sockets(tmp_path, monkeypatch):
+    monkeypatch.setattr("tempfile.tempdir", str(tmp_path / ("t" * 70)))
+    config = config_from_table({"data-dir": str(tmp_path / ("x" * 100))})
+    assert Path(config.runtime_dir).parent == Path("/tmp")
+
+
 def test_localhost_is_listened_on_by_address_and_advertised_as_written() -> None:
     config = parse_config('listen-peer-urls = "tcp://localhost:2380"')
     assert config.listen_peer_urls == ("tcp://127.0.0.1:2380",)

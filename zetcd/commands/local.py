@@ -26,6 +26,7 @@ import signal
 import sys
 import tempfile
 import time
+import traceback
 from collections.abc import Callable
 from pathlib import Path
 from typing import Final
@@ -114,6 +115,8 @@ class LocalNode:
                 os.close(file)
             # Ctrl-C signals the whole process group, but only the parent should stop the nodes.
             code = int(supervise(self.config, program=program, ignores_interrupt=True))
+        except Exception:  # noqa: BLE001 - the exit below would discard it
+            traceback.print_exc()
         finally:
             sys.stdout.flush()
             sys.stderr.flush()

@@ -28,7 +28,12 @@ from zetcd.config.cross_checks import needed_limits, validate, validate_initial_
 from zetcd.config.pasted import pasted_at_error
 from zetcd.config.rules import Section, format_value, key_of, read_section, unknown_key
 from zetcd.config.tree import SECTIONS, Config
-from zetcd.config.urls import format_initial_cluster, parse_initial_cluster, with_address
+from zetcd.config.urls import (
+    KERNEL_SOCKET_PATH_BYTES_MAX,
+    format_initial_cluster,
+    parse_initial_cluster,
+    with_address,
+)
 from zetcd.errors import ConfigError, Problem
 
 #: Distinguishes an etcd YAML configuration file from invalid TOML by its first non-comment line.
@@ -359,13 +364,13 @@ def _runtime_dir(data_dir: Path) -> Path:
 def _short_runtime_dir(data_dir: Path) -> Path:
     # Installed kubeadm manifests contain this path, so it must never change.
     digest = hashlib.sha256(os.fsencode(data_dir)).hexdigest()[:16]
-    try:
-        temporary = tempfile.gettempdir()
-    except FileNotFoundError:
-        # There is no writable temporary directory, which happens in some containers. The error will be reported later,
-        # when the runtime directory is created.
-        temporary = "/tmp"  # noqa: S108 - the directory in it is private, and verified to be
-    return Path(temporary) / f"zetcd-{os.getuid()}-{digest}"
+    name = f"zetcd-{os.getuid()}-{digest}"
+    # Some containers have no writable temporary directory. That is reported when the runtime directory is created.
+    with suppress(FileNotFoundError):
+        directory = Path(tempfile.gettempdir(), name)
+        if len(os.fsencode(directory / _SOCKET_NAME_LONGEST)) <= KERNEL_SOCKET_PATH_BYTES_MAX:
+            return directory
+    return Path("/tmp", name)  # noqa: S108 - the directory in it is private, and verified to be
 
 
 def fallback_runtime_dir(config: Config) -> Path | None:

@@ -10,7 +10,7 @@ from urllib.parse import urlsplit
 from zetcd.common.name_lookup import in_url, is_address, is_loopback
 
 #: Maximum socket path length that the kernel accepts.
-_SOCKET_PATH_BYTES_MAX: Final = 107
+KERNEL_SOCKET_PATH_BYTES_MAX: Final = 107
 _ANY_HOSTS: Final = ("0.0.0.0", "::", "*")  # noqa: S104 - recognised, not listened on
 
 
@@ -104,8 +104,8 @@ def socket_path(url: str) -> str:
     _, _, path = url.partition("://")
     if not path:
         raise ValueError("must include a socket path after unix://")
-    if len(path.encode()) > _SOCKET_PATH_BYTES_MAX:
-        raise ValueError(f"has a socket path longer than {_SOCKET_PATH_BYTES_MAX} bytes")
+    if len(path.encode()) > KERNEL_SOCKET_PATH_BYTES_MAX:
+        raise ValueError(f"has a socket path longer than {KERNEL_SOCKET_PATH_BYTES_MAX} bytes")
     return path
 
 

@@ -45,7 +45,8 @@ _LOCK_NAME: Final = "lock"
 #: A marker file that exists while the data directory is being restored from a snapshot.
 UNFINISHED_NAME: Final = "unfinished"
 #: The name of a temporary socket used to check that the directory supports sockets.
-_PROBE_NAME: Final = "probe"
+#: It is as long as the name of the supervisor's socket, so that a path that is too long for that socket fails too.
+_PROBE_NAME: Final = "socket-probe"
 _INCARNATION_NAME: Final = "incarnation"
 _INCARNATION_DIGITS: Final = 10
 #: The incarnation number is a 32-bit field in the envelope of a mailbox message.

@@ -24,6 +24,7 @@ from zetcd.runtime.files.runtime_directory import (
     remove_runtime_dir,
     socket_directory,
 )
+from zetcd.supervision.node_status import SUPERVISOR_NAME
 
 
 def test_makes_a_private_directory_with_its_parents(tmp_path: Path) -> None:
@@ -236,3 +237,11 @@ def test_a_runtime_directory_is_removed_unless_something_else_is_in_it(short_pat
     remove_runtime_dir(path)
     assert not path.exists()
     remove_runtime_dir(path)
+
+
+def test_a_directory_that_is_too_long_for_the_supervisors_socket_is_refused():
+    with tempfile.TemporaryDirectory(dir="/tmp") as parent:
+        longest = Path(parent, "d" * (107 - len(f"{parent}//{SUPERVISOR_NAME}")))
+        assert socket_directory(longest, None) == longest
+        with pytest.raises(DataDirMismatch, match=r"runtime-dir.*too long"):
+            socket_directory(Path(f"{longest}d"), None)
