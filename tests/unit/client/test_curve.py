@@ -15,7 +15,7 @@ from zetcd.client import AsyncClient, Client, ClientOptions
 from zetcd.client.curve import CurveOptions
 from zetcd.client.ports import CLEAR, ENCRYPTED, diagnose_endpoints
 from zetcd.common.keys.curve import write_keys
-from zetcd.errors import InvalidArgument, NotConnected
+from zetcd.errors import InvalidArgument, NotConnected, ZetcdError
 from zetcd.runtime.native_keys import NativeKeys
 
 #: A timeout that no test should ever reach.
@@ -144,6 +144,9 @@ def test_files_are_read_for_each_connection(files: Path) -> None:
         client.put(b"k", b"v")
         member.stop()
         (files / "node1.pub").unlink()
+        # Let the client notice the loss, or the put could be sent on the old connection and have an unknown outcome.
+        with pytest.raises(ZetcdError):
+            client.get(b"k")
         with pytest.raises(NotConnected, match=r"cacert .*node1\.pub: cannot be read"):
             client.put(b"k", b"v")
 

@@ -14,8 +14,8 @@ from zetcd.runtime.standby_socket import SOCKET_NAME, socket_path
 
 
 @pytest.mark.parametrize("fault", ["", "open to others", "a link", "of another user"])
-def test_the_spare_directory_counts_only_if_it_is_private(tmp_path, monkeypatch, fault):
-    monkeypatch.setattr(tempfile, "tempdir", str(tmp_path))
+def test_the_spare_directory_counts_only_if_it_is_private(tmp_path, short_path, monkeypatch, fault):
+    monkeypatch.setattr(tempfile, "tempdir", str(short_path))
     file = tmp_path / "config.toml"
     file.write_text('data-dir = "/var/lib/zetcd/data"\n')
     config = load_config(file)

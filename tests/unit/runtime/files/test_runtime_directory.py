@@ -6,8 +6,6 @@ import errno
 import os
 import signal
 import socket
-import tempfile
-from collections.abc import Iterator
 from pathlib import Path
 
 import pytest
@@ -210,13 +208,6 @@ def test_a_counter_lost_with_the_power_starts_again(tmp_path: Path) -> None:
     data.close()
 
 
-@pytest.fixture(name="short_path")
-def make_short_path() -> Iterator[Path]:
-    # Unix socket paths are limited in length, and pytest's temporary directories may be too deeply nested.
-    with tempfile.TemporaryDirectory(dir="/tmp") as directory:
-        yield Path(directory)
-
-
 def test_only_sockets_are_cleared(short_path: Path) -> None:
     (short_path / "file").touch()
     with socket.socket(socket.AF_UNIX) as stale:
@@ -239,9 +230,8 @@ def test_a_runtime_directory_is_removed_unless_something_else_is_in_it(short_pat
     remove_runtime_dir(path)
 
 
-def test_a_directory_that_is_too_long_for_the_supervisors_socket_is_refused():
-    with tempfile.TemporaryDirectory(dir="/tmp") as parent:
-        longest = Path(parent, "d" * (107 - len(f"{parent}//{SUPERVISOR_NAME}")))
-        assert socket_directory(longest, None) == longest
-        with pytest.raises(DataDirMismatch, match=r"runtime-dir.*too long"):
-            socket_directory(Path(f"{longest}d"), None)
+def test_a_directory_that_is_too_long_for_the_supervisors_socket_is_refused(short_path):
+    longest = short_path / ("d" * (107 - len(f"{short_path}//{SUPERVISOR_NAME}")))
+    assert socket_directory(longest, None) == longest
+    with pytest.raises(DataDirMismatch, match=r"runtime-dir.*too long"):
+        socket_directory(Path(f"{longest}d"), None)
