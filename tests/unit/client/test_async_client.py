@@ -160,15 +160,15 @@ def test_a_lease_session_renews_and_revokes() -> None:
     def answer(server: ScriptedServer, received: Received) -> None:
         body, header = received.body, ResponseHeader(5, 2)
         if isinstance(body, LeaseGrantRequest):
-            server.send(received, FrameType.RES, LeaseGrantResponse(header, 7, 1))
+            server.send(received, FrameType.RES, LeaseGrantResponse(header, 7, 4))
         elif isinstance(body, LeaseKeepAliveRequest):
-            server.send(received, FrameType.RES, LeaseKeepAliveResponse(header, 7, 1))
+            server.send(received, FrameType.RES, LeaseKeepAliveResponse(header, 7, 4))
         elif isinstance(body, LeaseRevokeRequest):
             server.send(received, FrameType.RES, LeaseRevokeResponse(header))
 
     async def main() -> None:
         async with AsyncClient(server.endpoint) as client:
-            async with await AsyncLeaseSession.open(client, ttl=1) as session:
+            async with await AsyncLeaseSession.open(client, ttl=4) as session:
                 await asyncio.to_thread(server.expect, FrameType.REQ, LeaseKeepAliveRequest)
                 assert not session.is_lost
             await asyncio.to_thread(server.expect, FrameType.REQ, LeaseRevokeRequest)

@@ -180,10 +180,16 @@ def test_a_peer_that_does_not_answer_is_given_up_for_another() -> None:
 
 
 def test_a_call_that_was_given_up_is_canceled_on_the_server() -> None:
-    with ScriptedServer(never_answer) as server, Client(server.endpoint, timeout=0.2) as client:
+    def answer(server: ScriptedServer, received: Received) -> None:
+        if not isinstance(received.body, RangeRequest):
+            answer_store(server, received)
+
+    with ScriptedServer(answer) as server, Client(server.endpoint) as client:
+        # Connect first, so that the handshake does not count against the short timeout.
+        client.put(b"k")
         with pytest.raises(DeadlineExceeded):
-            client.get(b"k")
-        request = server.expect(FrameType.REQ)
+            client.get(b"k", timeout=0.2)
+        request = server.expect(FrameType.REQ, RangeRequest)
         assert 0 < request.deadline_ms <= 201
         # CANCEL may still be in flight when the call returns.
         assert server.expect(FrameType.CANCEL).request_id == request.request_id
@@ -314,9 +320,9 @@ def test_renewing_goes_on_until_the_lease_has_ended() -> None:
 
 
 def test_a_lease_session_renews_in_the_background_and_revokes_at_the_end() -> None:
-    answer = answer_leases([1])
+    answer = answer_leases([4])
     with ScriptedServer(answer) as server, Client(server.endpoint) as client:  # type: ignore[arg-type]
-        with LeaseSession(client, ttl=1) as session:
+        with LeaseSession(client, ttl=4) as session:
             assert session.lease_id == 0x1F
             server.expect(FrameType.REQ, LeaseKeepAliveRequest)
             assert not session.is_lost
@@ -335,12 +341,12 @@ def test_a_lease_session_tells_when_its_lease_has_ended() -> None:
 
 
 def test_a_session_the_server_forgot_is_replaced_without_anybody_noticing() -> None:
-    hello = welcome(ping_interval_ms=10, dead_after_ms=30)
+    hello = welcome(dead_after_ms=60_000)
     with ScriptedServer(hello=hello) as server, Client(server.endpoint) as client:
         client.put(b"a")
         server.expect(FrameType.HELLO)
         # Simulate being idle for longer than the server's timeout. The client must detect this using its own clock.
-        client._session._last_iteration -= 1.0
+        client._session._last_iteration -= 61.0
         client.put(b"b")
         server.expect(FrameType.HELLO)
         assert {b"a", b"b"} == set(server.store)

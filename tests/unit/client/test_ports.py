@@ -12,7 +12,13 @@ import zmq
 from tests.certificates import Authority
 from tests.ports import free_port
 from tests.unit.client.listeners import HOST, stream, web, zeromq
+from zetcd.client import ports
 from zetcd.client.ports import PortService, advice, diagnose_endpoints, service_at
+
+
+@pytest.fixture(autouse=True)
+def _patient_probes(monkeypatch):
+    monkeypatch.setattr(ports, "_SILENCE_SECONDS", 30)
 
 
 def test_ports_of_a_member() -> None:

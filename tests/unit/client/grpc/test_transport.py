@@ -10,6 +10,7 @@ import select
 import socket
 import ssl
 from contextlib import closing
+from functools import partial
 from pathlib import Path
 
 import pytest
@@ -180,7 +181,11 @@ def test_a_client_is_told_to_renew_its_expired_certificate(authority: Authority)
         client.put(b"k")
 
 
-def test_nobody_listens_and_a_name_that_does_not_exist() -> None:
+def test_nobody_listens_and_a_name_that_does_not_exist(monkeypatch) -> None:
+    # The machine's name server may take longer than the timeout.
+    monkeypatch.setattr(
+        socket, "getaddrinfo", partial(socket.getaddrinfo, flags=socket.AI_NUMERICHOST)
+    )
     port = free_port()
     for url, reason in (
         (f"http://{HOST}:{port}", "connection refused"),
