@@ -49,12 +49,12 @@ def test_only_a_lost_quorum_keeps_a_voter_or_a_learner_from_saving(tmp_path, cap
 
         other.kill()
         for each in endpoints:
-            assert save(each, "--command-timeout=2s") == Exit.ERROR
+            assert save(each) == Exit.ERROR
             told = capfd.readouterr()
             assert (told.out, "--allow-unconfirmed" in told.err) == ("", True), told.err
             assert (file.exists(), revision_of(unconfirmed)) == (False, revision)
             unconfirmed.unlink()
-        assert save(voter.endpoint, "--command-timeout=2s", "--allow-unconfirmed") == Exit.SUCCESS
+        assert save(voter.endpoint, "--allow-unconfirmed") == Exit.SUCCESS
         assert (revision_of(file), unconfirmed.exists()) == (revision, False)
         assert "Warning" in capfd.readouterr().err
 

@@ -58,14 +58,7 @@ def test_a_snapshot_without_a_quorum_warns_if_the_log_holds_more(tmp_path: Path)
             lambda: findings(leader, "no-quorum") and (seen := leader.leadership()) and not seen[1],
             "no leader",
         )
-        done = zetcdctl(
-            leader,
-            "snapshot",
-            "save",
-            "--allow-unconfirmed",
-            "--command-timeout=2s",
-            tmp_path / "short.db",
-        )
+        done = zetcdctl(leader, "snapshot", "save", "--allow-unconfirmed", tmp_path / "short.db")
         assert (done.returncode, "zetcdutl export" in done.stderr) == (0, True), done.stderr
         assert "may lack acknowledged writes" in leader.log()
 

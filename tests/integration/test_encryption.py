@@ -144,6 +144,7 @@ def test_a_retired_key_is_needed_by_no_file_once_the_archiver_has_the_log(tmp_pa
         # As after a power failure, the store is rebuilt.
         shutil.rmtree(node.config.store_dir())
         node.start_serving()
+        wait_until(partial(is_ready, node), "the apply actor has reported")
         assert encryption_of(node) == (name_of(b"n" * 32), "100")
         with Client(node.endpoint, timeout=PATIENCE_SECONDS) as client:
             assert client.get(b"a").kvs[0].value == b"secret"

@@ -103,10 +103,10 @@ def test_a_member_that_listens_on_the_wrong_port_is_not_told_to_move_its_data(no
     def explained():
         status = first.status()
         verdict = status and status.verdict
-        return verdict and any("other direction" in e.text for e in verdict.findings) and verdict
+        is_named = verdict and any("other direction" in e.text for e in verdict.findings)
+        return is_named and "can reach 2 of 3" in verdict.summary and verdict
 
-    verdict = wait_until(explained, "m1 reports the one-way connection")
-    assert "can reach 2 of 3" in verdict.summary
+    verdict = wait_until(explained, "m1 reaches only m2, and reports the one-way connection")
     assert any("listen-peer-urls on m3" in e.text for each in verdict.findings for e in each.steps)
     assert "127.0.0.1" not in msgspec.json.encode(without_addresses(verdict)).decode()
     assert "member-not-founding" not in first.log() + second.log()

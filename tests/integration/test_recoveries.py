@@ -128,7 +128,13 @@ def test_a_forced_cluster_ends_leases_also_for_a_member_of_the_previous_release(
         lost.write_config(cluster.initial_cluster, 'initial-cluster-state = "existing"\n')
         lost.environment = previous_release()
         lost.start_serving()
-        wait_until(lambda: survivor.attempt(lambda client: client.move_leader(added)), "it leads")
+
+        def leads() -> bool:
+            # A request that times out can still move the leadership, and later ones are then refused.
+            survivor.attempt(lambda client: client.move_leader(added))
+            return (known := lost.leadership()) is not None and known[1] == added
+
+        wait_until(leads, "it leads")
         assert_told(lost, seen + 100)
         restart(survivor, previous_release())
         assert_told(survivor, seen + 100)

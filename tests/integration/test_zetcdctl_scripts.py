@@ -274,10 +274,13 @@ def test_a_holder_fails_if_its_key_is_deleted(cluster, client, arguments):
 
 
 def test_keeping_a_lost_lease_alive_fails(cluster, client):
-    lease = client.lease_grant(3).id
-    with Control(cluster.endpoints).started("lease", "keep-alive", f"{lease:x}") as keeper:
+    # The session keeps the lease alive while the command starts.
+    with (
+        LeaseSession(client, 6) as held,
+        Control(cluster.endpoints).started("lease", "keep-alive", f"{held.lease_id:x}") as keeper,
+    ):
         keeper.lines(1)
-        client.lease_revoke(lease)
+        client.lease_revoke(held.lease_id)
         assert keeper.wait() == Exit.ERROR
 
 

@@ -31,12 +31,13 @@ def test_a_lease_lives_and_takes_its_keys_with_it(client: EtcdClient) -> None:
     request = pb.LeaseGrantRequest(TTL=1, ID=4242)
     granted = client.call("Lease.LeaseGrant", request, pb.LeaseGrantResponse)
     assert (granted.ID, granted.TTL, granted.error) == (4242, 2, "")
+    lease = grant(client)
+    request = pb.LeaseGrantRequest(TTL=1, ID=lease)
     code, text = refusal(lambda: client.call("Lease.LeaseGrant", request, pb.LeaseGrantResponse))
     assert (code, text) == (
         grpc.StatusCode.FAILED_PRECONDITION,
         "etcdserver: lease already exists",
     )
-    lease = grant(client)
     put(client, b"l/a", b"1", lease=lease)
     ask = pb.LeaseTimeToLiveRequest(ID=lease, keys=True)
     left = client.call("Lease.LeaseTimeToLive", ask, pb.LeaseTimeToLiveResponse)
