@@ -61,6 +61,11 @@ def edit(page, node, key):
     return page.get_by_role("textbox", name="Value")
 
 
+def wait_for_history(page):
+    """Wait for a key's last read. If a read is rejected, the page opens the sign-in dialog unasked."""
+    expect(page.locator(".history h4")).to_be_visible()
+
+
 @contextlib.contextmanager
 def held(page, pattern):
     """Delay the page's next request that matches the pattern until the block ends."""

@@ -313,7 +313,9 @@ def test_a_save_goes_on_after_its_token_has_expired(page, node, root):
         press(page, name)
     page.get_by_role("textbox", name="Value").fill("mine")
     with held(page, "**/kv/txn"):
-        press(page, "Save")
+        # A save reads first. If that read is rejected, there is no write to hold.
+        with page.expect_request("**/kv/txn"):
+            press(page, "Save")
         expect_state(page, "under way")
         root.user_change_password("una", "new")
     sign_in(page, "una", "new")

@@ -5,7 +5,7 @@ from __future__ import annotations
 import pytest
 from playwright.sync_api import expect
 
-from tests.console.browser import press, sign_in, url_of
+from tests.console.browser import press, sign_in, url_of, wait_for_history
 from tests.console.timing import skip_time, wait_for_update
 from tests.waiting import wait_until
 from zetcd.client import Client
@@ -101,6 +101,7 @@ def test_signing_out_hides_an_unsaved_edit_without_asking_until_its_user_is_back
     for name in ("Edit", "Allow changes"):
         press(page, name)
     page.get_by_role("textbox", name="Value").fill("draft")
+    wait_for_history(page)
     press(other, "Sign out")
     expect_nothing_in(page, other)
     page.locator("main").get_by_role("button", name="Sign in").click()

@@ -5,7 +5,7 @@ from __future__ import annotations
 import pytest
 from playwright.sync_api import expect
 
-from tests.console.browser import press, sign_in, url_of
+from tests.console.browser import press, sign_in, url_of, wait_for_history
 from zetcd.client import Client
 from zetcd.messages.auth import PermissionType
 from zetcd.messages.limits import Limit, LimitSetRequest, LimitSetResponse
@@ -89,6 +89,7 @@ def test_an_expired_token_keeps_what_was_typed(page, node, root):
     for name in ("Edit", "Allow changes"):
         press(page, name)
     page.get_by_role("textbox", name="Value").fill("typed")
+    wait_for_history(page)
     # Changing the password invalidates the user's token.
     root.user_change_password(NAME, "pw")
     expect(page.get_by_text("Sign in again to return to this page.")).to_be_visible()
