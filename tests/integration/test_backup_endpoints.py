@@ -135,7 +135,7 @@ def test_a_mark_waits_for_an_archiver_that_has_not_begun(member: Member, tmp_pat
     command = [sys.executable, "-m", "zetcd", "backup", "mark", tmp_path, "early"]
     command += [f"--wait={PATIENCE_SECONDS}s", *member.flags["http"], "--user", "root:secret"]
     with subprocess.Popen(command, stdout=PIPE, stderr=PIPE, text=True) as marking:
-        assert "waiting for the archiver" in marking.stderr.readline()
+        assert "waiting for the archiver, because no archive found" in marking.stderr.readline()
         backup("run", member.node.config_path, "--to", tmp_path, "--once")
         assert "early marks revision" in marking.stdout.readline()
         assert marking.wait() == 0

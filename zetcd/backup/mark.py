@@ -13,7 +13,7 @@ from zetcd.common.scalars import Index, Revision
 from zetcd.core.archive.cover import spans
 from zetcd.core.archive.named_points import NamedPoint
 from zetcd.core.archive.times import time_text
-from zetcd.errors import InvalidArgument, IsStandby, NotArchived
+from zetcd.errors import InvalidArgument, IsStandby, NotArchived, cause_of
 from zetcd.messages.auth import AuthStatusRequest, AuthStatusResponse
 
 _PAUSE_SECONDS: Final = 1.0
@@ -45,7 +45,7 @@ def await_archive(
             if time.monotonic() >= until:
                 raise
             if not noted:
-                note(noted := f"waiting for the archiver, because {error}")
+                note(noted := f"waiting for the archiver, because {cause_of(error)}")
         time.sleep(_PAUSE_SECONDS)
 
 

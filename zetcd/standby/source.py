@@ -134,10 +134,13 @@ class _Certificates:
 def _check_encryption(addresses: Sequence[WebAddress], tls: TlsOptions) -> None:
     """Refuse certificates that would be ignored, because their owner counts on encryption."""
     clear = [each for each in addresses if each.scheme != "https"]
-    if clear and (tls.ca_file or tls.cert_file or tls.key_file):
+    files = {"CACERT": tls.ca_file, "CERT": tls.cert_file, "KEY": tls.key_file}
+    given = [name for name, file in files.items() if file]
+    if clear and given:
+        spellings = (f"--{name.lower()}, ZETCD_STANDBY_{name}, ETCDCTL_{name}" for name in given)
         raise InvalidArgument(
-            f"the TLS options would be ignored for the source {clear[0]}: use https://, or remove --cacert, --cert "
-            "and --key from the command, the environment and standby.env"
+            f"the TLS options would be ignored for the source {clear[0]}: use https://, or remove these from the "
+            f"command, the environment and standby.env: {', '.join(spellings)}"
         )
 
 

@@ -22,9 +22,16 @@ def test_it_is_the_name_of_this_machine(advertised, host):
     assert SourceOptions(("https://node1:2379", "https://node2:2379")).host_of(advertised) == host
 
 
-@pytest.mark.parametrize("file", ["ca_file", "cert_file", "key_file"])
+@pytest.mark.parametrize(
+    ("file", "spellings"),
+    [
+        ("ca_file", "--cacert, ZETCD_STANDBY_CACERT, ETCDCTL_CACERT"),
+        ("cert_file", "--cert, ZETCD_STANDBY_CERT, ETCDCTL_CERT"),
+        ("key_file", "--key, ZETCD_STANDBY_KEY, ETCDCTL_KEY"),
+    ],
+)
 @pytest.mark.parametrize("others", [(), ("https://node1:2379",)])
-def test_tls_files_are_refused_for_an_unencrypted_source(file, others):
+def test_tls_files_are_refused_for_an_unencrypted_source(file, spellings, others):
     options = SourceOptions((*others, "http://node2:2379"), TlsOptions(**{file: "some.pem"}))
-    with pytest.raises(InvalidArgument, match="http://node2:2379"):
+    with pytest.raises(InvalidArgument, match=f"http://node2:2379.*: {spellings}"):
         SourceClient(options)
