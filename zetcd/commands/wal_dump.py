@@ -104,7 +104,7 @@ def dump_rows(directory: str, *, with_entries: bool) -> Iterator[Row]:
     from zetcd.runtime.files.durable import OSFileSystem  # noqa: PLC0415 - see the top
     from zetcd.runtime.files.log_scan import Gap, LogScan, SegmentBegin, SegmentEnd  # noqa: PLC0415
 
-    scan = LogScan(OSFileSystem(), directory)
+    scan = LogScan(OSFileSystem(), directory, may_grow=True)
     replay = _Replay(scan)
     for event in scan.events():
         if isinstance(event, SegmentBegin):

@@ -11,7 +11,7 @@ from pathlib import Path
 import pytest
 from click.testing import CliRunner, Result
 
-from zetcd.commands.wal_dump import wal_group
+from zetcd.commands.wal_dump import dump_rows, wal_group
 from zetcd.errors import ExitCode
 from zetcd.messages.codec import encode
 from zetcd.messages.kv import PutRequest
@@ -130,6 +130,24 @@ def test_a_log_that_has_lost_a_synced_batch_is_corrupt(tmp_path, left_bytes):
     *_, last, _ = map(json.loads, intact.output.splitlines())
     os.truncate(max(tmp_path.glob("*.wal")), last["offset"] + left_bytes)
     assert dump(tmp_path).exit_code == ExitCode.CORRUPTION
+
+
+@pytest.mark.parametrize(
+    ("rows_before", "sizes"),
+    [(2, [10]), (2, [10, 10]), (2, [5000, 5000]), (1, [5000, 5000])],
+    ids=["one batch", "two batches", "a segment after the read", "a segment before the read"],
+)
+def test_what_a_member_appends_during_the_dump_is_no_corruption(tmp_path, rows_before, sizes):
+    storage = open_log(OSFileSystem(), str(tmp_path), LogOptions(0xC1, 0xA1, segment_bytes=8192))
+    storage.append([StorageAppend((LogEntry(EntryType.NORMAL, 1, 1),), HardState(1, 0xA1, 0))])
+    rows = dump_rows(str(tmp_path), with_entries=False)
+    for _ in range(rows_before):
+        next(rows)
+    for index, size in enumerate(sizes, 2):
+        storage.append([StorageAppend((LogEntry(EntryType.NORMAL, 1, index, b"x" * size),))])
+    storage.close()
+    *_, summary = rows
+    assert summary.facts["verified"] == "ok"
 
 
 def test_a_directory_without_a_log_does_not_pass(tmp_path: Path) -> None:

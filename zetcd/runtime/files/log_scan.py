@@ -134,6 +134,12 @@ def verify_segment(
                 cursor = scan.batch.end
 
 
+def _has_batch(file: ReadableFile, header: SegmentHeader, cursor: Cursor) -> bool:
+    """Return whether a new read finds a valid batch at ``cursor``."""
+    rest = read_padded(file, header.segment_bytes - cursor.offset, cursor.offset)
+    return next_batch(rest, cursor.offset, cursor, header, header.seed).batch is not None
+
+
 @dataclass(slots=True)
 class _Position:
     """The current position of a scan, for error messages."""
@@ -189,6 +195,7 @@ class LogScan:
             fdatasync fails, the page cache may contain data that is not on disk.
         skips_damage: whether to yield a `Gap` instead of raising an error. This applies only if an intact batch or
             segment follows the damage.
+        may_grow: whether a member may be appending to the log. The scan then ends where it overtakes the member.
         read_error: the most recent read error that the scan treated as damage.
     """
 
@@ -196,6 +203,7 @@ class LogScan:
     directory: str
     is_durable: bool = False
     skips_damage: bool = False
+    may_grow: bool = False
     read_error: ReadFailed | None = None
     _position: _Position = field(default_factory=_Position)
     #: The `OSFile.written_end` of the current segment, or 0 if it is unknown.
@@ -227,6 +235,8 @@ class LogScan:
             # Either the switch to a new segment was interrupted before the rename, or the new segment has been lost.
             name = segment_name(end.trailer.next_number, end.trailer.next_index)
             if not self._has_prepared_segment():
+                if self.may_grow and name in segment_names(self.filesystem, self.directory):
+                    return
                 raise self.error(f"the next segment, {name}, is missing")
             yield from self._file(PREPARED_NAME, name, end, is_last=True)
 
@@ -313,6 +323,9 @@ class LogScan:
                     verdict = self._classify(file, header, cursor)
                     break
                 except WalCorruption as error:
+                    if self.may_grow and _has_batch(file, header, cursor):
+                        verdict = TailVerdict(Tail.CLEAN)
+                        break
                     cursor = self._after_damage(file, header, cursor, error)
                     yield Gap(error.detail)
                     continue
