@@ -4,13 +4,16 @@ from __future__ import annotations
 
 import contextlib
 import os
+import re
 import signal
 import socket
 from collections.abc import Iterator
 from pathlib import Path
 
+import psutil
 import pytest
 
+from tests import crashes
 from tests.certificates import Authority, Issued, client_context
 from tests.integration.checkpointing import events, frequent, grow_until_released
 from tests.integration.cluster import (
@@ -23,6 +26,7 @@ from tests.integration.cluster import (
 from tests.integration.load import Writer
 from tests.peer_security import member_certificate, peer_security, replace_certificate
 from tests.ports import free_ports
+from tests.robustness.faults.kernel_limits import little_memory
 from zetcd.client import Client
 from zetcd.runtime.peers.routes import Channel
 
@@ -99,6 +103,20 @@ def test_the_actor_is_replaced_alone_and_nothing_is_lost(
     assert_same_history(cluster)
     with Client(leader.endpoint) as client:
         writer.assert_kept(client)
+
+
+def test_the_actor_restarts_instead_of_leaking_descriptors_without_memory(cluster: Cluster) -> None:
+    node = cluster.followers()[0]
+    relay = psutil.Process(node.actor(RELAY).pid)
+    # The interpreter and the libraries report a failed allocation in many ways.
+    crashes.expect(re.escape(str(node.config_path)))
+    with little_memory(lambda: [relay], 1), contextlib.ExitStack() as connections:
+        # Each connection needs a buffer of 256 KiB. The port closes when the actor exits.
+        with contextlib.suppress(ConnectionError):
+            for _ in range(100):
+                connections.enter_context(socket.create_connection((node.host, node.peer_port)))
+        node.wait_actor_back(RELAY, relay.pid)
+    cluster.wait_serving()
 
 
 def test_a_follower_gets_a_snapshot_through_tls(tmp_path: Path, authority: Authority) -> None:

@@ -10,6 +10,7 @@ Like the etcd gateways, the peer-tls actor runs on an asyncio event loop, whose 
 from __future__ import annotations
 
 import asyncio
+import os
 from collections.abc import Sequence
 from contextlib import suppress
 from typing import Final
@@ -21,6 +22,7 @@ from zetcd.actors.defect_log import logged_defects
 from zetcd.actors.event_loop import run_on_event_loop
 from zetcd.actors.run import ActorContext
 from zetcd.config import Config
+from zetcd.errors import ExitCode
 from zetcd.messages.base import Message
 from zetcd.messages.codec import UnionDecoder
 from zetcd.messages.node import ActorGone, Hello, MetricSample, Shutdown
@@ -100,8 +102,12 @@ class PeerTlsActor(Actor):
 
 
 def _on_loop_failure(_loop: asyncio.AbstractEventLoop, context: dict[str, object]) -> None:
-    """Log an error on one connection without disrupting the others."""
+    """Log an error on one connection without disrupting the others, but exit if memory has run out."""
     failure = context.get("exception")
+    if isinstance(failure, MemoryError):
+        # uvloop leaks a connection's descriptor if it cannot allocate the TLS buffers. A restart loses nothing, whereas
+        # an orderly exit would need memory.
+        os._exit(ExitCode.SHORTAGE)
     if not isinstance(failure, OSError):
         report_crash(f"a peer connection failed: {context}")
         structlog.get_logger().error(

@@ -213,6 +213,10 @@ class PeerRelay:
         try:
             await (self._relay_inbound if is_inbound else self._relay_outbound)(accepted, end)
         except Exception as error:  # noqa: BLE001 - see zetcd.common.defects
+            if isinstance(error, MemoryError):
+                # This affects the whole event loop, which may have lost track of a descriptor.
+                context = {"message": "no memory for a peer connection", "exception": error}
+                asyncio.get_running_loop().call_exception_handler(context)
             self._defects.contain("a peer connection", error)
             if end in self._ends:
                 end.transport.abort()
