@@ -18,6 +18,7 @@ import click
 import pytest
 
 from bench.guard import Directory
+from bench.peers.build import build_program
 from bench.systems.apiserver import Apiserver
 from bench.systems.regions import PATIENCE_SECONDS, regions_missing, two_regions
 from tests.integration.cluster import wait_until
@@ -236,6 +237,8 @@ def main(seed, count, failovers, members, apiserver):
     def run(seeds, directory, say):
         if reason := regions_missing():
             pytest.skip(reason)
+        # The regions' network has no route to Go's modules.
+        build_program("etcdctl")
         with two_regions(Directory("run", directory), members) as regions:
             Failovers(seeds[0], regions, say).run(failovers, apiserver)
 
