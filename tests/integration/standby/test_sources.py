@@ -7,6 +7,7 @@ from __future__ import annotations
 
 import base64
 import os
+from contextlib import suppress
 from dataclasses import replace
 
 import pytest
@@ -98,7 +99,11 @@ def take_over(standby, lease):
         answer = client.put(b"/a", b"new", prev_kv=True)
     assert (answer.header.revision, answer.prev_kv.value) == (revision + 1, SECRET)
     files = [each for each in standby.nodes[0].directory.rglob("*") if each.is_file()]
-    assert [each for each in files if SECRET in each.read_bytes()] == []
+    assert files
+    for file in files:
+        # The member is running, so it may release a segment of its log.
+        with suppress(FileNotFoundError):
+            assert SECRET not in file.read_bytes(), f"{file} is unencrypted"
     return said
 
 
