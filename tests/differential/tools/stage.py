@@ -93,7 +93,16 @@ def _masked(line: Line, stdout: str) -> str:
     text = re.sub(r"(?m)^[+|│┌├└].*", lambda row: re.sub(r"([- ─])\1+", r"\1", row[0]), text)
     if line.command == "endpoint health":  # etcdctl prints the answers as they arrive.
         text = "\n".join(sorted(re.split(r"\n|\[\{|\},\{|\}\]", text)))
+    if line.command == "member add":
+        # etcd orders the members by id, and the new id depends on the time.
+        text = _with_sorted(text, r'(?<=ETCD_INITIAL_CLUSTER=")[^"]*', ",")
+        text = _with_sorted(text, r'(?<="members":\[\{).*(?=\}\])', "},{")
     return text
+
+
+def _with_sorted(text: str, pattern: str, separator: str) -> str:
+    """Sort the items of the list that ``pattern`` finds."""
+    return re.sub(pattern, lambda found: separator.join(sorted(found[0].split(separator))), text)
 
 
 def _progress() -> list[str]:
