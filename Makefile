@@ -104,7 +104,7 @@ generate: $(DEV) ## regenerate tables, test vectors and client types from protoc
 	ZETCD_WRITE=1 exec cargo test --quiet --locked --all-features --manifest-path clients/rust/Cargo.toml --test schema
 
 lock: $(DEV) ## regenerate the dependency lock files (needs uv in .venv)
-	@options="--generate-hashes --no-emit-index-url --no-header --universal --python-version 3.11 --quiet"
+	@options="--generate-hashes --no-emit-index-url --no-header --universal --python-version 3.15 --quiet"
 	$(BIN)/uv pip compile pyproject.toml --group build $$options --output-file requirements.lock
 	$(BIN)/uv pip compile pyproject.toml --group build --group dev $$options \
 	  --constraints requirements.lock --output-file requirements-dev.lock
