@@ -1,5 +1,5 @@
 # Developers and CI use the same targets. `make` lists them, and `make suite` lists the suites.
-# Nothing is installed outside .venv, except Debian's python3-venv when it is missing and we are root.
+# Nothing is installed outside .venv, except a C compiler when it is missing and we are root.
 # tools/suites holds the suites of tests and benchmarks, the list of long suites, and the release's gate.
 
 SHELL := /bin/bash
@@ -23,8 +23,6 @@ ZETCD_BUILD_CACHE ?= $(or $(XDG_CACHE_HOME),$(HOME)/.cache)/zetcd/libraries
 DEV   := $(VENV)/.dev-stamp
 BENCH := $(VENV)/.bench-stamp
 FRAMEWORKS := $(VENV)/.frameworks-stamp
-LOWEST := build/lowest/.stamp
-NEWEST := build/newest/.stamp
 WHEEL := build/release/.stamp
 # Tests of real processes run the compiled wheel, which users install. ZETCD_COMPILE=0 selects the sources instead.
 BUILD := $(if $(filter 0,$(ZETCD_COMPILE)),,$(WHEEL))
@@ -204,14 +202,8 @@ $(VENV)/.docs-stamp: requirements-docs.lock $(VENV)/.run-stamp
 	touch $@
 
 $(VENV)/.uv-stamp: $(VENV)/.run-stamp
-	@$(PIP) install 'uv>=0.8'
+	@$(PIP) install 'uv>=0.14'
 	touch $@
-
-$(LOWEST): pyproject.toml requirements-dev.lock | $(VENV)/.run-stamp
-	@tools/test_venv.sh lowest $(BIN)/python
-
-$(NEWEST): requirements-dev.lock | $(VENV)/.run-stamp
-	@tools/test_venv.sh newest $(BIN)/python
 
 # File times show neither a deleted file nor a change of flags or tools, so this rule always runs. With the cache, it
 # takes seconds.

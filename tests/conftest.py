@@ -4,7 +4,6 @@ from __future__ import annotations
 
 import gc
 import os
-import sys
 from collections.abc import Iterator
 from pathlib import Path
 
@@ -31,8 +30,7 @@ settings.load_profile(os.environ.get("HYPOTHESIS_PROFILE", "dev"))
 
 def pytest_configure(config: pytest.Config) -> None:
     """Apply the options and variables that change the whole run."""
-    if _TUNES_GC:
-        gc.set_threshold(_GC_ALLOCATIONS)
+    gc.set_threshold(_GC_ALLOCATIONS)
     if os.environ.get("ZETCD_DURATIONS"):
         config.pluginmanager.register(FileDurations())
     # Let the seed override the fixed examples that Hypothesis uses when ``CI`` is set.
@@ -57,8 +55,6 @@ _ONLY_IF_ASKED = {
 _INTEGRATION_SECONDS = 300
 #: The allocations between two garbage collections. With Python's default, collections take a tenth of the time.
 _GC_ALLOCATIONS = 20_000
-#: `make suite NAME=test-newest` checks zetcd with the new collector as users have it.
-_TUNES_GC = sys.version_info < (3, 14)
 
 
 def pytest_addoption(parser: pytest.Parser) -> None:
@@ -78,9 +74,8 @@ def pytest_ignore_collect(collection_path: Path, config: pytest.Config) -> bool 
 
 def pytest_collection_finish() -> None:
     """Exempt the collected tests and their modules from garbage collection, since they live until the end."""
-    if _TUNES_GC:
-        gc.collect()
-        gc.freeze()
+    gc.collect()
+    gc.freeze()
 
 
 @pytest.hookimpl(tryfirst=True)

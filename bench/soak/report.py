@@ -10,14 +10,13 @@ from collections import Counter, defaultdict
 from collections.abc import Callable, Iterable, Sequence
 from pathlib import Path
 from statistics import median
-from typing import Final, NamedTuple, TypeVar
+from typing import Final, NamedTuple
 
 from rich.console import Console
 from rich.table import Table
 
 from bench.soak.samples import CallSample, DiskSample, Incident, ProcessSample, Record, read
 
-R = TypeVar("R", bound=Record)
 #: A sequence of (time in seconds, value) pairs.
 Series = Sequence[tuple[float, float]]
 _MIB: Final = 1 << 20
@@ -58,7 +57,7 @@ def longest_life(samples: Sequence[ProcessSample]) -> list[ProcessSample]:
     return [each for each in samples if each.pid == pid]
 
 
-def _by_name(records: Iterable[Record], kind: type[R]) -> dict[str, list[R]]:
+def _by_name[R: Record](records: Iterable[Record], kind: type[R]) -> dict[str, list[R]]:
     groups = defaultdict(list)
     for each in records:
         if isinstance(each, kind):

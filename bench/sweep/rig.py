@@ -124,7 +124,7 @@ def _serves(member: Member) -> bool:
             headers = {"Content-Type": "application/json"}
             connection.request("POST", "/v3/kv/range", '{"key": "AA=="}', headers)
             return connection.getresponse().status == http.HTTPStatus.OK
-    except (OSError, http.client.HTTPException):
+    except OSError, http.client.HTTPException:
         return False
 
 

@@ -32,7 +32,7 @@ import threading
 from collections.abc import Callable, Iterator, Sequence
 from concurrent.futures import ProcessPoolExecutor
 from functools import cache
-from typing import Final, ParamSpec, Self, TypeVar
+from typing import Final, Self
 
 from bench.systems import router
 from bench.systems.namespaces import NetworkNamespace
@@ -48,9 +48,6 @@ _TUNSETIFF: Final = 0x4004_54CA
 _IFF_TUN_NO_PI: Final = 0x1001
 _OWN_NAMESPACE: Final = "/proc/thread-self/ns/net"
 _LIBC: Final = ctypes.CDLL(None, use_errno=True)
-
-_Arguments = ParamSpec("_Arguments")
-_Result = TypeVar("_Result")
 
 
 class Machine:
@@ -176,9 +173,9 @@ class Network:
             return int(self._orders.recv(64))
 
 
-def in_own_process(
-    function: Callable[_Arguments, _Result], *args: _Arguments.args, **kwargs: _Arguments.kwargs
-) -> _Result:
+def in_own_process[**Arguments, Result](
+    function: Callable[Arguments, Result], *args: Arguments.args, **kwargs: Arguments.kwargs
+) -> Result:
     """Call a module-level function in a new interpreter, and return its result or raise its exception."""
     with ProcessPoolExecutor(1, multiprocessing.get_context("spawn")) as pool:
         return pool.submit(function, *args, **kwargs).result()

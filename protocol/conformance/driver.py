@@ -52,7 +52,7 @@ class Driver:
             try:
                 answer = json.loads(line)
                 waiting = self._answers.pop(answer["id"], None)
-            except (ValueError, TypeError, KeyError):
+            except ValueError, TypeError, KeyError:
                 self._end = f"the driver writes what is no answer: {line[:200]!r}"
                 break
             self.has_answered = True

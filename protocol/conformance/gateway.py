@@ -220,7 +220,7 @@ class Gateways:
             await connection.shake_hands()
             self.connections.put_nowait(connection)
             await connection.listen()
-        except (asyncio.IncompleteReadError, ConnectionError):
+        except asyncio.IncompleteReadError, ConnectionError:
             return  # The client disconnected.
         except (Broken, ValueError, KeyError) as error:
             self.failure = f"{type(error).__name__}: {error}"

@@ -349,7 +349,7 @@ def _contains(found: Any, expected: Any) -> bool:
         return (
             isinstance(found, list)
             and len(found) == len(expected)
-            and all(map(_contains, found, expected))
+            and all(map(_contains, found, expected, strict=False))
         )
     return str(found) == str(expected)
 

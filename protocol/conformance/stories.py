@@ -17,7 +17,7 @@ from tests.integration.cluster import Node
 from zetcd.client import AsyncClient
 from zetcd.errors import ZetcdError
 
-Story = Callable[[Party, Driver, str], AsyncGenerator[None, None]]
+Story = Callable[[Party, Driver, str], AsyncGenerator[None]]
 
 _TIMEOUT_MS: Final = 2_000
 #: A lock timeout that is long enough for the client to join the queue and for the pause to begin.
@@ -27,7 +27,7 @@ _WAIT_MS: Final = 4_000
 _OUTAGE_SECONDS: Final = 7.0
 
 
-async def late_put(_party: Party, driver: Driver, key: str) -> AsyncGenerator[None, None]:
+async def late_put(_party: Party, driver: Driver, key: str) -> AsyncGenerator[None]:
     """A put that timed out does not overwrite a later one."""
     await insist(driver, "put", key=key, value="first")
     if not (await insist(driver, "has_fence"))["fence"]:
@@ -41,7 +41,7 @@ async def late_put(_party: Party, driver: Driver, key: str) -> AsyncGenerator[No
         raise Failed(f"the key has the value {value}")
 
 
-async def late_lock(party: Party, driver: Driver, name: str) -> AsyncGenerator[None, None]:
+async def late_lock(party: Party, driver: Driver, name: str) -> AsyncGenerator[None]:
     """A lock request that is executed after the lock was released does not leave a key behind."""
     await insist(driver, "lock", key=name)
     await insist(driver, "unlock", key=name)
@@ -52,7 +52,7 @@ async def late_lock(party: Party, driver: Driver, name: str) -> AsyncGenerator[N
     await party.wait_keys(name, 0)
 
 
-async def late_clean_up(party: Party, driver: Driver, name: str) -> AsyncGenerator[None, None]:
+async def late_clean_up(party: Party, driver: Driver, name: str) -> AsyncGenerator[None]:
     """A delayed cleanup of an abandoned lock attempt does not delete the key from a later, successful attempt."""
     waiting = await _queue_up(party, driver, name)
     yield
@@ -64,7 +64,7 @@ async def late_clean_up(party: Party, driver: Driver, name: str) -> AsyncGenerat
         raise Failed(f"the client holds the lock with {token}, and its key is gone")
 
 
-async def outage(party: Party, driver: Driver, name: str) -> AsyncGenerator[None, None]:
+async def outage(party: Party, driver: Driver, name: str) -> AsyncGenerator[None]:
     """A client that stops waiting for a lock during an outage deletes its key once the cluster is back."""
     waiting = await _queue_up(party, driver, name)
     yield

@@ -47,7 +47,7 @@ def first_cells(text):
 def exists(name):
     try:
         resolve_name(name)
-    except (ImportError, AttributeError):
+    except ImportError, AttributeError:
         return False
     return True
 

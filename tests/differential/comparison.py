@@ -5,7 +5,6 @@ from __future__ import annotations
 import difflib
 import re
 from collections.abc import Iterator
-from typing import TypeVar
 
 from google.protobuf import text_format
 from google.protobuf.message import Message
@@ -79,10 +78,7 @@ def _short(message: Message) -> str:
     return text if len(text) < 1500 else f"{text[:1000]} … ({len(text)} characters)"
 
 
-M = TypeVar("M", bound=Message)
-
-
-def _comparable(message: M, request: Message | None, peer: Peer) -> M:
+def _comparable[M: Message](message: M, request: Message | None, peer: Peer) -> M:
     copy = type(message)()
     copy.CopyFrom(message)
     _mask(copy, peer)

@@ -46,7 +46,7 @@ def run(seed: int, count: int, directory: Path, site: Site | None = None) -> Rep
             if site is not None:
                 site.jump()
             raw = _ask(step, peers, pool)
-            ours, theirs = map(comparable, raw, peers)
+            ours, theirs = map(comparable, raw, peers, strict=False)
             _learn(generator, step, raw[1])
             _count(report, step, theirs)
             if ours == theirs and not (ours.complaints or theirs.complaints):

@@ -65,7 +65,7 @@ def buy(address, path, seconds):
         browser.settimeout(seconds)
         try:
             return "sold" if b"sold" in reader.read() else "failed"
-        except (TimeoutError, ConnectionError):
+        except TimeoutError, ConnectionError:
             return "abandoned"
 
 

@@ -43,7 +43,7 @@ def promote(client: Client, member: Member) -> None:
     def is_promoted() -> bool:
         try:
             client.member_promote(member.id)
-        except (LearnerNotReady, RequestTooManyRequests):
+        except LearnerNotReady, RequestTooManyRequests:
             return False
         return True
 

@@ -101,7 +101,7 @@ def stop_until(
 
     try:
         stop(parts, places, observe)
-    except (PowerLoss, OSError):
+    except PowerLoss, OSError:
         assert next(steps) > step
         return False
     device.cut_power()

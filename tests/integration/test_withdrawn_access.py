@@ -34,7 +34,7 @@ def is_trusted(port, identity):
     with socket.create_connection(("127.0.0.1", port), 60) as plain:
         try:
             context.wrap_socket(plain).close()
-        except (ssl.SSLError, ConnectionError):
+        except ssl.SSLError, ConnectionError:
             return False
     return True
 

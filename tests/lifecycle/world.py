@@ -14,7 +14,7 @@ from functools import partial
 from ipaddress import ip_network
 from pathlib import Path
 from random import Random
-from typing import Final, TypeVar
+from typing import Final
 
 from bench.systems.member import MemberProcess
 from tests.certificates import Authority, Issued
@@ -54,8 +54,6 @@ append-bytes-max = 65536
 [snapshot]
 log-bytes-min = 0
 """
-
-Result = TypeVar("Result")
 
 
 class Member(Node):
@@ -214,7 +212,7 @@ key-file = "{self.certificate.key}"
         password = PASSWORDS.get(user, "")
         return Client(urls, options=options, timeout=timeout, user=user, password=password)
 
-    def ask(self, call: Callable[[Client], Result], member: Member | None = None) -> Result:
+    def ask[Result](self, call: Callable[[Client], Result], member: Member | None = None) -> Result:
         """Retry ``call`` until it succeeds, and return its result."""
 
         def answers() -> list[Result]:
@@ -223,7 +221,7 @@ key-file = "{self.certificate.key}"
 
         return self.wait(answers, f"{member.name if member else 'the cluster'} answers")[0]
 
-    def wait(self, condition: Callable[[], Result], what: str) -> Result:
+    def wait[Result](self, condition: Callable[[], Result], what: str) -> Result:
         """Return the first true result of ``condition``, retrying on errors. Fail the lifecycle if a member exits."""
         deadline, last = time.monotonic() + PATIENCE_SECONDS, ""
         while True:

@@ -263,7 +263,7 @@ def can_mount() -> bool:
     """Return whether a small test disk can be mounted on this machine."""
     try:
         Tmpfs(Path(tempfile.mkdtemp()) / "disk", MIB).close()
-    except (OSError, subprocess.CalledProcessError):
+    except OSError, subprocess.CalledProcessError:
         return False
     return True
 

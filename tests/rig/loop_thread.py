@@ -5,11 +5,8 @@ from __future__ import annotations
 import asyncio
 import threading
 from collections.abc import Callable, Coroutine
-from typing import TypeVar
 
 import uvloop
-
-R = TypeVar("R")
 
 #: Timeout in seconds for calls into the event loop.
 _CALL_SECONDS_MAX = 60.0
@@ -23,11 +20,11 @@ class LoopThread:
         self._thread = threading.Thread(target=self.loop.run_forever, name=name, daemon=True)
         self._thread.start()
 
-    def call(self, work: Coroutine[None, None, R], seconds: float = _CALL_SECONDS_MAX) -> R:
+    def call[R](self, work: Coroutine[None, None, R], seconds: float = _CALL_SECONDS_MAX) -> R:
         """Run ``work`` in the event loop and return its result."""
         return asyncio.run_coroutine_threadsafe(work, self.loop).result(seconds)
 
-    def do(self, work: Callable[[], R]) -> R:
+    def do[R](self, work: Callable[[], R]) -> R:
         """Run a function in the event loop's thread and return its result."""
 
         async def run() -> R:

@@ -11,7 +11,6 @@ import sys
 import time
 from collections.abc import Callable, Iterable, Iterator, Mapping, Sequence
 from pathlib import Path
-from typing import TypeVar
 
 import psutil
 
@@ -36,8 +35,6 @@ from zetcd.supervision.status_query import query_status
 _LOG_TAIL_MAX = 8_000
 #: Number of attempts to query a running supervisor's status, since it may respond slowly on a busy machine.
 _STATUS_ATTEMPTS = 4
-
-Result = TypeVar("Result")
 
 
 def has_ended(process: psutil.Process) -> bool:
@@ -350,7 +347,9 @@ initial-cluster = "{initial_cluster}"
         code = self.process.poll()
         assert code is None, f"{self.name} ended with {code}:\n{self.log_tail()}"
 
-    def attempt(self, call: Callable[[Client], Result], seconds: float = 2.0) -> Result | None:
+    def attempt[Result](
+        self, call: Callable[[Client], Result], seconds: float = 2.0
+    ) -> Result | None:
         """Return the result of ``call`` with a new client of this node, or None if a request fails."""
         with contextlib.suppress(ZetcdError), Client(self.endpoint, timeout=seconds) as client:
             return call(client)

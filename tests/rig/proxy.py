@@ -244,7 +244,7 @@ class _Pump:
                 left -= len(chunk)
             while await self._forward():
                 await self._writer.drain()
-        except (asyncio.IncompleteReadError, ConnectionError):
+        except asyncio.IncompleteReadError, ConnectionError:
             return
 
     async def _forward(self) -> bool:

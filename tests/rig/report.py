@@ -110,4 +110,6 @@ def _totals(outcomes: list[Outcome]) -> str:
 
 def table(rows: list[list[str]]) -> str:
     widths = [max(map(len, column)) for column in zip(*rows, strict=True)]
-    return "\n".join("  " + "  ".join(map(str.ljust, row, widths)).rstrip() for row in rows)
+    return "\n".join(
+        "  " + "  ".join(map(str.ljust, row, widths, strict=False)).rstrip() for row in rows
+    )

@@ -183,7 +183,7 @@ class ConfigMaps(Background):
                     self.created |= _revisions([json.loads(answer)])
                 except Refusal:
                     self.failures += 1
-                except (ConnectionError, HTTPException):
+                except ConnectionError, HTTPException:
                     # The apiserver may abort a request at its timeout. The next request opens a new connection.
                     self.failures += 1
                     connection.close()

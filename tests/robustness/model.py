@@ -129,7 +129,7 @@ def _as_operation(request: Message, lease: LeaseID) -> Message:
 def _shown(step: object, result: object) -> object:
     """Return only the parts of a result that the request asked for."""
     if isinstance(step, list):
-        return [step[0], *map(_shown, step[1:], result[1:])]
+        return [step[0], *map(_shown, step[1:], result[1:], strict=False)]
     if isinstance(step, PutRequest):
         return ("put", result if step.prev_kv else None)
     if isinstance(step, DeleteRangeRequest):

@@ -148,7 +148,7 @@ class Search:
     def _is_new(self, state: State) -> bool:
         """Return True unless this cluster state was already reached with at least the same remaining budget."""
         reached = self._reached.setdefault(state[:3], [])
-        if any(all(map(operator.ge, each, state.left)) for each in reached):
+        if any(all(map(operator.ge, each, state.left, strict=False)) for each in reached):
             return False
         reached.append(state.left)
         return True

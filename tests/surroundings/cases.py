@@ -11,7 +11,6 @@ import os
 import time
 from collections.abc import Callable, Iterator
 from pathlib import Path
-from typing import TypeVar
 
 from bench.systems.network import Line, Network
 from tests.integration.checkpointing import fact, frequent
@@ -26,7 +25,6 @@ from zetcd.errors import ZetcdError
 
 #: Settings that force a member to fetch a snapshot after it misses a few writes.
 _SHORT_LOG = frequent()
-_Result = TypeVar("_Result")
 
 
 @contextlib.contextmanager
@@ -46,10 +44,10 @@ def _start(cluster: Cluster) -> None:
     cluster.wait_serving()
 
 
-def _ask(node: Node, call: Callable[[Client], _Result], what: str = "a call") -> _Result:
+def _ask[Result](node: Node, call: Callable[[Client], Result], what: str = "a call") -> Result:
     """Retry ``call`` until it succeeds with a truthy result, and return that result."""
 
-    def answer() -> _Result | None:
+    def answer() -> Result | None:
         node.assert_running()
         with contextlib.suppress(ZetcdError):
             return call(client)

@@ -182,7 +182,7 @@ def test_modules_that_pages_and_essays_cite_exist() -> None:
         for dotted in sorted(set(DOTTED.findall(text))):
             try:
                 pkgutil.resolve_name(dotted)
-            except (AttributeError, ImportError):
+            except AttributeError, ImportError:
                 missing.append(f"{name}: {dotted}")
     assert missing == []
 

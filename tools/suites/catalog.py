@@ -41,16 +41,6 @@ SECTIONS = {
             "repeat the tests of the sockets and of one member on the wheel, without its C extension (part of `make "
             "test-long`)",
         ),
-        "test-lowest": Entry(
-            "LOWEST",
-            "run a selection of the tests with the lowest declared version of every dependency (part of `make "
-            "test-long`)",
-        ),
-        "test-newest": Entry(
-            "NEWEST",
-            "run a selection of the tests on the newest Python (part of `make test-long`; micromamba installs it if "
-            "needed)",
-        ),
         "test-properties": Entry(
             "DEV",
             "run the property tests with four times as many examples",

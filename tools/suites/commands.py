@@ -22,27 +22,6 @@ VARIABLES = (
     *("SURROUNDINGS", "SYSTEMS", "PROGRAMS", "DRIVER", "JOBS", "JSON", "KEEP", "FRESH"),
     *("SETUPS", "WORKLOADS", "SWEEP", "DELAYS", "HYPOTHESIS_PROFILE", "ZETCD_COMPILE"),
 )
-#: Together, these tests exercise every dependency.
-LOWEST_TESTS = (
-    "tests/fuzz --ignore=tests/fuzz/pipes",
-    "tests/unit/{common/keys,telemetry,commands/etcd,runtime/tls}",
-    "tests/unit/runtime/test_{client_socket,jwt_keys,native_keys}.py",
-    "tests/unit/actors/test_password_actor.py",
-    "tests/unit/backup/stores/test_cloud.py::test_objects_are_written_once",
-    "tests/integration/test_dependencies.py",
-)
-#: Tests for the areas that a new Python version affects: dependencies, the event loop, fork, threads, GC and
-#: the defaults of `ssl` and `pathlib`.
-NEWEST_TESTS = (
-    *LOWEST_TESTS,
-    "tests/unit/client",
-    "tests/unit/common/test_presence.py",
-    "tests/unit/backup/stores/test_{directory,opening}.py",
-    "tests/unit/operator/test_lightkube.py",
-    "tests/unit/test_supervisor.py",
-    "tests/integration/test_single_node.py::test_the_api_end_to_end",
-    "tests/integration/python_client/test_holders.py",
-)
 #: These run once more on the wheel, without its C extension.
 NO_EXTENSION_TESTS = (
     "tests/unit/common/test_compiled.py::test_the_modules_are_what_the_environment_says_that_they_are",
@@ -159,12 +138,6 @@ def _tiers() -> dict[str, str | list[str]]:
             f"{workers()} -o pythonpath=",
             *NO_EXTENSION_TESTS,
             python=f"env ZETCD_EXTENSION=0 {compiled}",
-        ),
-        "test-lowest": pytest(
-            workers(), *LOWEST_TESTS, python='env PYTHONPATH="$PWD" build/lowest/bin/python'
-        ),
-        "test-newest": pytest(
-            workers(), *NEWEST_TESTS, python='env PYTHONPATH="$PWD" build/newest/bin/python'
         ),
         "test-properties": pytest(
             f"{workers()} --timeout 3600 {seed('--hypothesis-seed')} tests/property",

@@ -52,8 +52,6 @@ LONG_SUITES = (
     Suite("test-overlapping", 26, needs=(ROOT, DEVICES, *TOOLCHAINS)),
     Suite("test-compiled", 1),
     Suite("test-no-extension", 1),
-    Suite("test-lowest", 1),
-    Suite("test-newest", 2, needs=("micromamba",)),
     Suite("test-properties", 3),
     Suite("test-races", 3),
     Suite("mutants", 10),

@@ -9,7 +9,7 @@ from __future__ import annotations
 
 from collections.abc import Callable, Iterable, Mapping
 from dataclasses import dataclass, field
-from typing import Final, TypeVar, cast
+from typing import Final, cast
 
 from zetcd.errors import InvariantViolation
 from zetcd.messages.base import Message
@@ -20,26 +20,27 @@ from zetcd.runtime.mailbox import Address
 Handler = Callable[[Address, Message, float], object]
 #: A message type with its handler. The functions that build a row let the type checker see that the two match.
 Row = tuple[type[Message], Handler]
-M = TypeVar("M", bound=Message)
 NEVER: Final = float("inf")
 
 
-def on(kind: type[M], function: Callable[[M], object]) -> Row:
+def on[M: Message](kind: type[M], function: Callable[[M], object]) -> Row:
     """Return a row that calls ``function`` with just the message."""
     return on_timed_from(kind, lambda _sender, message, _now: function(message))
 
 
-def on_timed(kind: type[M], function: Callable[[M, float], object]) -> Row:
+def on_timed[M: Message](kind: type[M], function: Callable[[M, float], object]) -> Row:
     """Return a row that calls ``function`` with the message and the current time."""
     return on_timed_from(kind, lambda _sender, message, now: function(message, now))
 
 
-def on_from(kind: type[M], function: Callable[[Address, M], object]) -> Row:
+def on_from[M: Message](kind: type[M], function: Callable[[Address, M], object]) -> Row:
     """Return a row that calls ``function`` with the sender and the message."""
     return on_timed_from(kind, lambda sender, message, _now: function(sender, message))
 
 
-def on_timed_from(kind: type[M], function: Callable[[Address, M, float], object]) -> Row:
+def on_timed_from[M: Message](
+    kind: type[M], function: Callable[[Address, M, float], object]
+) -> Row:
     """Return a row that calls ``function`` with the sender, the message and the current time."""
     return kind, cast(Handler, function)
 

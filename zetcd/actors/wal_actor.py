@@ -272,7 +272,7 @@ class WalActor(Actor):
             self._buffered_batches = self._buffered_entries = 0
             try:
                 self.mailbox.send(RAFT, self._storage.state())
-            except (WalCorruption, ReadFailed):
+            except WalCorruption, ReadFailed:
                 self._restart_for_recovery()
         elif neighbour == SNAPSHOT:
             self._mark = None

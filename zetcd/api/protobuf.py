@@ -9,7 +9,7 @@ from __future__ import annotations
 from collections.abc import Callable, Sequence
 from enum import IntEnum
 from functools import cache
-from typing import Final, NamedTuple, TypeVar
+from typing import Final, NamedTuple
 
 from zetcd.api.fields import Field, fields_of, is_message
 from zetcd.common.varint import bytes_field, number_field, read_fields, signed, varint
@@ -28,8 +28,6 @@ from zetcd.messages.kv import (
     TxnRequest,
     TxnResponse,
 )
-
-M = TypeVar("M", bound=Message)
 
 #: The field number of each operation in RequestOp and ResponseOp.
 _OPERATIONS: Final[dict[type[Message], int]] = {
@@ -130,7 +128,7 @@ def _compare(compare: Compare) -> bytes:
 # --- reading --------------------------------------------------------------------------------------
 
 
-def decode(kind: type[M], data: bytes) -> M:
+def decode[M: Message](kind: type[M], data: bytes) -> M:
     """Decode a protobuf message into our response struct.
 
     Raises:

@@ -66,7 +66,7 @@ def find_rivalry(store: ObjectStore, now: float) -> Rivalry | None:
     """Return evidence that a cluster of ``zetcd init`` keeps gaining revisions although another has replaced it."""
     try:
         began = _beginnings(store)
-    except (OSError, ZetcdError):
+    except OSError, ZetcdError:
         return None
     if len(began) < 2:
         return None

@@ -476,7 +476,7 @@ class Archiver:
             raise LogReplaced(f"the log in {self.paths.wal_dir} has been replaced or removed")
         try:
             self._tail.advance()
-        except (FileNotFoundError, WalCorruption):
+        except FileNotFoundError, WalCorruption:
             # The member has deleted the file that was being read, or has truncated its log after a crash.
             self._reopen(2**64)
             self._check_history()

@@ -101,7 +101,7 @@ def changes(  # noqa: PLR0913 - independent of each other
     *,
     note: Callable[[str], None] = lambda _: None,
     scratch: Path | None = None,
-) -> Generator[Change, None, None]:
+) -> Generator[Change]:
     """Yield the changes to the requested keys, in revision order, as the replay reaches them.
 
     Args:

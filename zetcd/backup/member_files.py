@@ -96,5 +96,5 @@ def state_at_clean_stop(store_dir: Path) -> tuple[SnapshotMetadata, Revision] | 
         # Check again in case the member started during the read. A starting member updates the marker before it
         # modifies any page.
         return (tables.snapshot, tables.revision) if is_trusted(store_dir, _UNTRUSTED) else None
-    except (OSError, NotCapable, lmdb.Error):
+    except OSError, NotCapable, lmdb.Error:
         return None

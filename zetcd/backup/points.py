@@ -135,7 +135,7 @@ def _end_of(archive: StoredArchive, segment: SegmentName) -> str:
     entry = f"log entry {segment.last}"
     try:
         last = archive.description(segment).marks[-1]
-    except (CorruptArchive, ArchiveMismatch, FileNotFoundError):
+    except CorruptArchive, ArchiveMismatch, FileNotFoundError:
         return entry
     return f"{f'revision {last.revision}' if last.revision else entry} at {time_text(last.wall_ms)}"
 
@@ -178,7 +178,7 @@ def _without_later_bases(
     def revision_of(base: BaseName) -> Revision:
         try:
             return archive.revision_of(base)
-        except (CorruptArchive, ArchiveMismatch, FileNotFoundError):
+        except CorruptArchive, ArchiveMismatch, FileNotFoundError:
             # An unreadable base backup rules out none of the later ones.
             return 0
 

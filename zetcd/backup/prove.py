@@ -202,7 +202,7 @@ def proof_recorder(
 
     try:
         yield passed
-    except (CorruptArchive, NotArchived):
+    except CorruptArchive, NotArchived:
         record(0)
         raise
 

@@ -4,7 +4,6 @@ from __future__ import annotations
 
 from collections.abc import Iterable
 from contextlib import suppress
-from typing import TypeVar
 
 import msgspec
 
@@ -23,7 +22,6 @@ from zetcd.core.archive.manifests import (
 from zetcd.core.archive.object_names import BaseName
 from zetcd.errors import CorruptArchive
 
-_Record = TypeVar("_Record", bound=msgspec.Struct)
 #: The maximum number of files to cache. The files are immutable.
 _CACHED_MAX = 10_000
 
@@ -41,7 +39,7 @@ class Records:
         #: The error for each damaged file found so far, keyed by file name.
         self.damage: dict[str, str] = {}
 
-    def _read(self, name: str, kind: type[_Record]) -> _Record | None:
+    def _read[Record: msgspec.Struct](self, name: str, kind: type[Record]) -> Record | None:
         content = self._cache.get(name)
         try:
             content = content or self._store.read(self._folder + name, FILE_BYTES_MAX)

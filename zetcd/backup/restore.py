@@ -142,7 +142,7 @@ def annotate_last_good(replay: ArchiveReplay, wanted: Revision | None = None) ->
             raise CorruptArchive(
                 f"{error.detail}. The last good revision before the damage is {reached}: use --to-revision {reached}"
             ) from error
-    except (ArchiveMismatch, MissingEncryptionKey):
+    except ArchiveMismatch, MissingEncryptionKey:
         # Restoring the last revision before a key change must work without the new key.
         if replay.stored_revision() != wanted:
             raise

@@ -12,14 +12,12 @@ from collections.abc import Callable
 from enum import Enum, IntEnum
 from functools import cache
 from types import UnionType
-from typing import Final, TypeVar, cast, get_args, get_origin, get_type_hints
+from typing import Final, cast, get_args, get_origin, get_type_hints
 
 from zetcd.errors import InvalidArgument, TxnTooDeep
 from zetcd.messages.base import Message
 from zetcd.messages.codec import decoder_of, encode
 from zetcd.messages.kv import Compare, CompareTarget, RequestOp, TxnRequest
-
-M = TypeVar("M", bound=Message)
 
 _DESCRIPTIONS: Final[dict[object, str]] = {
     bytes: "bytes or str",
@@ -72,7 +70,7 @@ def _plain(value: object) -> object:
         return value
     try:
         return _decoder(str)(encode(value))
-    except (TypeError, ValueError, OverflowError, BufferError):
+    except TypeError, ValueError, OverflowError, BufferError:
         return value
 
 
@@ -99,7 +97,7 @@ def check_function(field: str, function: object) -> None:
         )
 
 
-def validate_and_encode(request: M) -> tuple[M, bytes]:
+def validate_and_encode[M: Message](request: M) -> tuple[M, bytes]:
     """Convert a request's text fields to bytes, and return both the request and its encoded form.
 
     Raises:
@@ -112,7 +110,7 @@ def validate_and_encode(request: M) -> tuple[M, bytes]:
         try:
             body = encode(request)
             result = _decoder(kind)(body)
-        except (TypeError, ValueError, OverflowError, BufferError):
+        except TypeError, ValueError, OverflowError, BufferError:
             result, body = None, b""
         if result is None:
             result = _convert("request", request, kind)

@@ -1,31 +1,23 @@
 """Identifies the task that acquires an asyncio lock.
 
-In Python 3.11, ``asyncio.wait_for(lock.acquire(), ...)`` runs the acquisition in a new task. That task runs no code of
-the application, and the calling task is suspended until it ends, so the calling task is the holder.
 The task in ``await asyncio.create_task(lock.acquire())`` is a caller of its own, but its result has a known receiver.
 """
 
 from __future__ import annotations
 
 import asyncio
-import sys
 from collections.abc import Callable
-from functools import partial
 from types import FunctionType
-from typing import Final, TypeVar
+from typing import Final
 
 from zetcd.client.caller import Caller
 
-_Method = TypeVar("_Method", bound=Callable[..., object])
-
 #: The code objects of the methods that acquire a lock or a leadership.
 _ACQUISITIONS: Final[set[object]] = set()
-#: The callback with which `asyncio.wait_for` wakes its caller.
-_RELEASE_WAITER: Final = getattr(asyncio.tasks, "_release_waiter", None)
 
 
-def acquisition(method: _Method) -> _Method:
-    """Mark a method that acts for the task that passes it to `asyncio.wait_for`."""
+def acquisition[Method: Callable[..., object]](method: Method) -> Method:
+    """Mark a method that acquires, so that a task which runs nothing else can be recognized."""
     _ACQUISITIONS.add(method.__code__)
     return method
 
@@ -35,14 +27,14 @@ class AsyncCaller(Caller):
 
     def __init__(self) -> None:
         super().__init__()
-        self._task = _acting_task()
+        self._task = _current_task()
         direct = _task_awaiting(self._task) if _only_acquires(self._task) else self._task
         #: The task that receives the result, or None if it is unknown.
         self._receiver = direct or _task_in_wait(self._task)
 
     @property
     def is_current(self) -> bool:
-        return self._task is _acting_task()
+        return self._task is _current_task()
 
     def follows(self, earlier: AsyncCaller) -> bool:
         """Return whether the task of ``earlier`` has ended, and its result went to this caller's receiver."""
@@ -50,14 +42,11 @@ class AsyncCaller(Caller):
         return has_ended and self._receiver is not None and self._receiver is earlier._receiver
 
 
-def _acting_task() -> object:
+def _current_task() -> object:
     try:
-        task = asyncio.current_task()
+        return asyncio.current_task()
     except RuntimeError:  # A finalizer can end a block outside the event loop.
         return None
-    if _only_acquires(task):
-        return _task_in_wait_for(task) or task
-    return task
 
 
 def _only_acquires(task: object) -> bool:
@@ -80,16 +69,6 @@ def _task_in_wait(task: object) -> object:
             )
             if "waiter" in cells:
                 return _task_awaiting(cells["waiter"].cell_contents)
-    return None
-
-
-def _task_in_wait_for(task: object) -> object:
-    """Return the task that awaits ``task`` in Python 3.11's `asyncio.wait_for`. No public API reveals it."""
-    if sys.version_info < (3, 12):
-        for callback in _callbacks(task):
-            if isinstance(callback, partial) and callback.func is _RELEASE_WAITER:
-                for wake_up in _callbacks(callback.args[0]):
-                    return getattr(wake_up, "__self__", None)
     return None
 
 

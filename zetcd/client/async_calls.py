@@ -231,7 +231,7 @@ class AsyncCalls(AsyncWatchCalls, AsyncUserCalls):
             begun = time.monotonic()
             try:
                 response = await self.keep_alive_once(lease_id)
-            except (InvalidArgument, LeaseNotFound):
+            except InvalidArgument, LeaseNotFound:
                 raise
             except ZetcdError as error:
                 self._check_open()

@@ -10,20 +10,17 @@ import asyncio
 import contextlib
 import time
 from collections.abc import Awaitable, Callable, Coroutine
-from typing import TypeVar
 
 from zetcd.client.async_calls import AsyncCalls
 from zetcd.client.async_client import AsyncClient
 from zetcd.client.claims import GRACE_SECONDS
 from zetcd.errors import Canceled
 
-T = TypeVar("T")
-
 #: The event loop keeps only weak references to its tasks.
 _RUNNING: set[object] = set()
 
 
-class GracefulTask(asyncio.Task[T]):
+class GracefulTask[T](asyncio.Task[T]):
     """A task that has `GRACE_SECONDS` to finish after it is canceled."""
 
     def __init__(self, work: Coroutine[object, None, T]) -> None:
@@ -54,7 +51,7 @@ class GracefulTask(asyncio.Task[T]):
             raise canceled
 
 
-def _discard(task: asyncio.Task[T]) -> None:
+def _discard[T](task: asyncio.Task[T]) -> None:
     _RUNNING.discard(task)
     if not task.cancelled():
         task.exception()  # A caller that was canceled never retrieves it.

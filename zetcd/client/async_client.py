@@ -78,7 +78,7 @@ class AsyncClient(AsyncCalls):
             raise closed_error((call,)) from None
         except ZetcdError:
             raise
-        except (asyncio.CancelledError, Exception):
+        except asyncio.CancelledError, Exception:
             self._session.cancel(call, time.monotonic())
             self._flush()
             raise

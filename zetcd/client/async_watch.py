@@ -7,7 +7,7 @@ from __future__ import annotations
 import time
 from collections import deque
 from collections.abc import AsyncIterator, Generator
-from typing import Self, TypeVar, cast
+from typing import Self, cast
 
 from msgspec.structs import replace
 
@@ -20,8 +20,6 @@ from zetcd.common.scalars import Revision
 from zetcd.errors import DeadlineExceeded, WatchCanceled, ZetcdError
 from zetcd.messages.kv import Event
 from zetcd.messages.watch import WatchCreateRequest, WatchResponse
-
-R = TypeVar("R")
 
 
 class AsyncWatch:
@@ -165,7 +163,9 @@ class AsyncWatchCalls(AsyncClientBase):
             raise
         return watch
 
-    async def run(self, recipe: Generator[Step, StepResult, R], timeout: float | None = None) -> R:
+    async def run[R](
+        self, recipe: Generator[Step, StepResult, R], timeout: float | None = None
+    ) -> R:
         """Run a recipe from `zetcd.client.recipe` to completion. If no timeout is given, wait indefinitely."""
         deadline = None if timeout is None else time.monotonic() + as_seconds(timeout)
         runner = AsyncRecipeRunner(self, recipe, deadline)
@@ -176,7 +176,7 @@ class AsyncWatchCalls(AsyncClientBase):
         finally:
             runner.close()
 
-    async def observe(self, recipe: Generator[Step, StepResult, None]) -> AsyncIterator[Emit]:
+    async def observe(self, recipe: Generator[Step, StepResult]) -> AsyncIterator[Emit]:
         """Run a recipe, and yield the keys that it emits."""
         runner = AsyncRecipeRunner(self, recipe, None)
         try:

@@ -13,7 +13,7 @@ import time
 from abc import ABC, abstractmethod
 from collections.abc import Callable, Iterable
 from dataclasses import replace
-from typing import TYPE_CHECKING, Self, TypeVar
+from typing import TYPE_CHECKING, Self
 from weakref import WeakValueDictionary
 
 from zetcd.client.arguments import as_seconds
@@ -31,8 +31,6 @@ from zetcd.errors import Canceled
 
 if TYPE_CHECKING:
     from zetcd.client.claims import LeaseClock
-
-T = TypeVar("T", bound=Response)
 
 
 class ClientBase(ABC):
@@ -130,7 +128,7 @@ class ClientBase(ABC):
         """
         return self._session.fence.is_available
 
-    def call(self, request: Request, kind: type[T], timeout: float | None = None) -> T:
+    def call[T: Response](self, request: Request, kind: type[T], timeout: float | None = None) -> T:
         """Send a request and return its response, which must be of type ``kind``.
 
         Raises:

@@ -16,7 +16,7 @@ import itertools
 import random
 import threading
 from collections.abc import Callable, Container, ItemsView, Iterable, Iterator, Mapping, ValuesView
-from typing import TYPE_CHECKING, Final, Self, TypeAlias, TypeVar, overload
+from typing import TYPE_CHECKING, Final, Self, overload
 
 from zetcd.client.arguments import as_bytes, check_function
 from zetcd.client.background import Background
@@ -33,9 +33,8 @@ if TYPE_CHECKING:
     from zetcd.client.calls import Calls
     from zetcd.client.watch import Watch
 
-T = TypeVar("T")
 #: Receives the new value of each key that has changed, or None if the key was deleted.
-OnChange: TypeAlias = Callable[[dict[bytes, bytes | None]], object]
+type OnChange = Callable[[dict[bytes, bytes | None]], object]
 
 #: The number of keys to fetch per request. With pagination, the same timeout works regardless of how many keys are
 #: under the prefix.
@@ -100,9 +99,9 @@ class PrefixCache(_AcceptsText, Mapping[bytes, bytes]):
     def get(self, key: bytes | str, /) -> bytes | None: ...
 
     @overload
-    def get(self, key: bytes | str, /, default: T) -> bytes | T: ...
+    def get[T](self, key: bytes | str, /, default: T) -> bytes | T: ...
 
-    def get(self, key: bytes | str, /, default: T | None = None) -> bytes | T | None:
+    def get[T](self, key: bytes | str, /, default: T | None = None) -> bytes | T | None:
         """Return the value of a key, or ``default`` if it does not exist."""
         with self._locked():
             return self._values.get(as_bytes("key", key), default)

@@ -32,7 +32,7 @@ class Caller:
             return False
         try:
             _PROBE.reset(self._token)
-        except (ValueError, RuntimeError):  # RuntimeError: a signal interrupted the last check.
+        except ValueError, RuntimeError:  # RuntimeError: a signal interrupted the last check.
             return False
         self._token = _PROBE.set(None)
         return True

@@ -231,7 +231,7 @@ class Calls(WatchCalls, UserCalls):
             begun = time.monotonic()
             try:
                 response = self.keep_alive_once(lease_id)
-            except (InvalidArgument, LeaseNotFound):
+            except InvalidArgument, LeaseNotFound:
                 raise
             except ZetcdError as error:
                 self._check_open()

@@ -16,7 +16,7 @@ from __future__ import annotations
 import threading
 import time
 from collections.abc import Callable, Generator
-from typing import Final, Generic, TypeVar
+from typing import Final
 
 from zetcd.client import recipe
 from zetcd.client.caller import Caller
@@ -37,8 +37,6 @@ CLEAN_UP_SECONDS: Final = 1.0
 GRACE_SECONDS: Final = 1.0
 #: How long one hold outside a block must keep refusing callers before the client warns of it.
 _FORGOTTEN_SECONDS: Final = 30.0
-
-Mutex = TypeVar("Mutex")
 
 
 def is_stale(begun: float, ttl: int) -> bool:
@@ -105,7 +103,7 @@ class LeaseClock:
             )
 
 
-class Claim(Generic[Mutex]):
+class Claim[Mutex]:
     """Manages the key that a lease session uses to compete for a lock or election."""
 
     def __init__(self, contender: Contender, mutex: Mutex, clock: LeaseClock, fence: Fence) -> None:
@@ -209,7 +207,7 @@ class Claim(Generic[Mutex]):
         """Log a failed cleanup."""
         logger().warning("cannot delete the key %r yet: %s", self.contender.key, error)
 
-    def clean_up(self) -> Generator[Step, StepResult, None]:
+    def clean_up(self) -> Generator[Step, StepResult]:
         """Delete the abandoned key, if there is one."""
         if not self.needs_clean_up:
             # Do not delete the key, because it may now belong to another claim.
@@ -227,7 +225,7 @@ class Claim(Generic[Mutex]):
             self._unfenced_before = None
 
 
-class Claims(Generic[Mutex]):
+class Claims[Mutex]:
     """A thread-safe collection of a lease's claims that are in use or awaiting cleanup."""
 
     def __init__(
@@ -306,7 +304,7 @@ class Claims(Generic[Mutex]):
         return [each for each in claims if not each.awaits_late_key or each.contender.key in keys]
 
 
-class Holding(Generic[Mutex]):
+class Holding[Mutex]:
     """The local state of a lock or election candidate. Reading it does not contact the cluster.
 
     It decides which caller is the holder (docs/coding/clients.md, "Who holds a lock").

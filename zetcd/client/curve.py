@@ -13,7 +13,7 @@ import contextlib
 import threading
 from dataclasses import asdict, dataclass, replace
 from pathlib import Path
-from typing import Final, TypeVar
+from typing import Final
 
 import zmq
 
@@ -46,10 +46,7 @@ class CurveOptions:
     public_key_file: str = ""
 
 
-_Files = TypeVar("_Files", CurveOptions, TlsOptions)
-
-
-def with_absolute_paths(files: _Files) -> _Files:
+def with_absolute_paths[Files: (CurveOptions, TlsOptions)](files: Files) -> Files:
     """Return options whose files can be read again after the working directory has changed."""
     paths = {name: path for name, path in asdict(files).items() if name.endswith("_file") and path}
     return replace(files, **{name: str(Path(path).absolute()) for name, path in paths.items()})  # type: ignore[arg-type]

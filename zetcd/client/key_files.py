@@ -10,23 +10,20 @@ import os
 import sys
 from collections.abc import Callable, Hashable
 from dataclasses import dataclass
-from typing import Generic, TypeVar
 from weakref import WeakValueDictionary
 
 from zetcd.errors import InvalidArgument
 
-T = TypeVar("T")
-
 
 @dataclass
-class LoadedKeys(Generic[T]):
+class LoadedKeys[T]:
     """The latest contents of some key files, and the id of the user who read them."""
 
     keys: T
     user_id: int
 
 
-class KeyFiles(Generic[T]):
+class KeyFiles[T]:
     """Remembers the contents of key files for as long as a client holds the result of `load`."""
 
     def __init__(self) -> None:

@@ -15,7 +15,7 @@ import contextlib
 import itertools
 from collections.abc import Callable, Generator
 from dataclasses import dataclass
-from typing import Final, NamedTuple, TypeAlias
+from typing import Final, NamedTuple
 
 from zetcd.client.requests import Request, Response, delete, get, prefix_end, put, watch_request
 from zetcd.client.txn import Conditions, create_revision
@@ -66,8 +66,8 @@ class Emit(NamedTuple):
     kv: KeyValue
 
 
-Step: TypeAlias = Request | OpenWatch | NextResponse | CloseWatch | Emit
-StepResult: TypeAlias = Response | WatchResponse | None
+Step = Request | OpenWatch | NextResponse | CloseWatch | Emit
+StepResult = Response | WatchResponse | None
 
 
 class Ownership(NamedTuple):
@@ -114,7 +114,7 @@ def acquire(contender: Contender, value: bytes = b"") -> Generator[Step, StepRes
 
 def wait_for_turn(
     contender: Contender, own: Ownership, check: Callable[[], None]
-) -> Generator[Step, StepResult, None]:
+) -> Generator[Step, StepResult]:
     """Wait until ``own`` is the oldest key in the queue.
 
     ``check`` is called periodically and can abort the wait by raising an exception.
@@ -147,20 +147,20 @@ def try_acquire(contender: Contender) -> Generator[Step, StepResult, Ownership |
     return None
 
 
-def release(own: Ownership) -> Generator[Step, StepResult, None]:
+def release(own: Ownership) -> Generator[Step, StepResult]:
     """Release the lock or give up leadership. Do nothing if the contender no longer holds it."""
     is_own = create_revision(own.key) == own.fencing_token
     yield from _transact(Conditions((is_own,)).then(delete(own.key)).request())
 
 
-def abandon(contender: Contender) -> Generator[Step, StepResult, None]:
+def abandon(contender: Contender) -> Generator[Step, StepResult]:
     """Remove the contender from the queue."""
     yield CloseWatch()
     if revision := (yield from find_own(contender)):
         yield from release(Ownership(contender.key, revision))
 
 
-def proclaim(own: Ownership, value: bytes, lease_id: LeaseID) -> Generator[Step, StepResult, None]:
+def proclaim(own: Ownership, value: bytes, lease_id: LeaseID) -> Generator[Step, StepResult]:
     """Update the leader's published value without holding a new election.
 
     Raises:
@@ -185,7 +185,7 @@ def find_leader(name: bytes) -> Generator[Step, StepResult, KeyValue]:
     return found.kvs[0]
 
 
-def observe(name: bytes) -> Generator[Step, StepResult, None]:
+def observe(name: bytes) -> Generator[Step, StepResult]:
     """Emit the leader's key immediately and whenever the leader or its value changes, until canceled."""
     prefix = name + b"/"
     shown: Revision = 0
@@ -270,7 +270,7 @@ def enqueue(
 
 def _wait_for_predecessors(
     contender: Contender, revision: Revision, check: Callable[[], None]
-) -> Generator[Step, StepResult, None]:
+) -> Generator[Step, StepResult]:
     """Wait until all older keys have been deleted, watching only the immediate predecessor at any time."""
     prefix = contender.prefix
     while True:
@@ -292,7 +292,7 @@ def _wait_for_predecessors(
 
 def _wait_deleted(
     key: bytes, revision: Revision, check: Callable[[], None]
-) -> Generator[Step, StepResult, None]:
+) -> Generator[Step, StepResult]:
     yield OpenWatch(watch_request(key, start_revision=revision + 1, filters=(WatchFilter.NOPUT,)))
     for checks in itertools.count(1):
         check()

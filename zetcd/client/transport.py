@@ -14,7 +14,7 @@ import struct
 import warnings
 import weakref
 from collections.abc import Callable
-from typing import Final, Protocol, TypeAlias
+from typing import Final, Protocol
 
 import zmq
 
@@ -30,7 +30,7 @@ from zetcd.errors import InvalidArgument, NotConnected, RetryClass
 from zetcd.messages.client import ErrorBody, FrameType, pack_frame
 from zetcd.messages.codec import encode
 
-Pollable: TypeAlias = "zmq.Socket[bytes] | sockets.socket | NameLookups"
+type Pollable = zmq.Socket[bytes] | sockets.socket | NameLookups
 
 #: The maximum number of frames to read per event loop iteration, so that timers and the application are not starved.
 RECEIVE_FRAMES_MAX: Final = 2_000

@@ -7,7 +7,7 @@ from __future__ import annotations
 import time
 from collections import deque
 from collections.abc import Generator, Iterator
-from typing import Self, TypeVar, cast
+from typing import Self, cast
 
 from msgspec.structs import replace
 
@@ -20,8 +20,6 @@ from zetcd.common.scalars import Revision
 from zetcd.errors import DeadlineExceeded, WatchCanceled, ZetcdError
 from zetcd.messages.kv import Event
 from zetcd.messages.watch import WatchCreateRequest, WatchResponse
-
-R = TypeVar("R")
 
 
 class Watch:
@@ -163,7 +161,7 @@ class WatchCalls(ClientBase):
             raise
         return watch
 
-    def run(self, recipe: Generator[Step, StepResult, R], timeout: float | None = None) -> R:
+    def run[R](self, recipe: Generator[Step, StepResult, R], timeout: float | None = None) -> R:
         """Run a recipe from `zetcd.client.recipe` to completion. If no timeout is given, wait indefinitely."""
         deadline = None if timeout is None else time.monotonic() + as_seconds(timeout)
         runner = RecipeRunner(self, recipe, deadline)
@@ -174,7 +172,7 @@ class WatchCalls(ClientBase):
         finally:
             runner.close()
 
-    def observe(self, recipe: Generator[Step, StepResult, None]) -> Iterator[Emit]:
+    def observe(self, recipe: Generator[Step, StepResult]) -> Iterator[Emit]:
         """Run a recipe, and yield the keys that it emits."""
         runner = RecipeRunner(self, recipe, None)
         try:

@@ -3,16 +3,15 @@
 from __future__ import annotations
 
 from collections.abc import Callable
-from typing import Final, TypeVar
+from typing import Final
 
 import click
 
-_Command = TypeVar("_Command", bound=Callable[..., object])
 #: The context key that stores the value of ``--write-out``.
 _FORMAT: Final = "zetcd.write-out"
 
 
-def json_option(text: str) -> Callable[[_Command], _Command]:
+def json_option[Command: Callable[..., object]](text: str) -> Callable[[Command], Command]:
     """Return a decorator that adds both flags and passes ``is_json`` to the command. ``text`` is the help text."""
     flag = click.option("--json", "is_json", is_flag=True, callback=_is_json, help=text)
     write_out = click.option(

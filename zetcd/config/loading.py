@@ -290,7 +290,7 @@ def contains_log(wal_dir: str) -> bool:
     """
     try:
         return any(path.match(_SEGMENTS) for path in Path(wal_dir).iterdir())
-    except (FileNotFoundError, NotADirectoryError):
+    except FileNotFoundError, NotADirectoryError:
         return False
     except OSError as error:
         problem = Problem(

@@ -12,13 +12,11 @@ from collections.abc import Iterable, Iterator, Mapping
 from contextlib import suppress
 from dataclasses import MISSING, Field, dataclass, field, fields
 from datetime import date, time
-from typing import Any, ClassVar, Final, Protocol, TypeVar, cast
+from typing import Any, ClassVar, Final, Protocol, cast
 
 from zetcd.common.durations import UNIT_SECONDS
 from zetcd.common.units import bytes_in, seconds_in
 from zetcd.errors import Problem
-
-T = TypeVar("T")
 
 BYTES: Final = "bytes"
 #: The length, in seconds, of each unit in which a numeric setting may measure time.
@@ -33,9 +31,6 @@ class Section(Protocol):
     """A frozen dataclass whose fields are all settings."""
 
     __dataclass_fields__: ClassVar[dict[str, Field[Any]]]
-
-
-S = TypeVar("S", bound=Section)
 
 
 @dataclass(frozen=True, slots=True)
@@ -76,7 +71,7 @@ class Rule:
         return value if self.high is None else min(value, self.high)
 
 
-def setting(  # noqa: PLR0913 - one keyword per column of a rule
+def setting[T](  # noqa: PLR0913 - one keyword per column of a rule
     default: T,
     why: str = "",
     *,
@@ -146,7 +141,7 @@ def _number(value: float) -> str:
 # --- reading ----------------------------------------------------------------------------------
 
 
-def read_section(
+def read_section[S: Section](
     kind: type[S],
     table: Mapping[str, object],
     prefix: str,

@@ -13,15 +13,12 @@ from bisect import bisect_right
 from collections.abc import Mapping, Sequence
 from dataclasses import dataclass
 from enum import StrEnum
-from typing import TypeVar
 
 from msgspec.structs import replace
 
 from zetcd.common.scalars import Index, Term
 from zetcd.messages.raft import BOOTSTRAP_TERM, HistoryState
 from zetcd.messages.recovery import Recoverable
-
-_Key = TypeVar("_Key")
 
 
 class RecoverySource(StrEnum):
@@ -117,7 +114,7 @@ def plan_recovery(
     return RecoveryPlan(best.base, best.runs, end)
 
 
-def rank_survivors(members: Mapping[_Key, Recoverable]) -> list[_Key]:
+def rank_survivors[Key](members: Mapping[Key, Recoverable]) -> list[Key]:
     """Return the members that have recoverable data, from best to worst. Ties preserve the original order."""
     committed = max((each.committed for each in members.values()), default=0)
     return sorted(

@@ -4,7 +4,7 @@ from __future__ import annotations
 
 from collections.abc import Callable
 from types import UnionType
-from typing import Any, Final, TypeVar, get_args
+from typing import Any, Final, get_args
 
 import msgspec
 
@@ -46,8 +46,6 @@ encode = _ENCODER.encode
 INVALID_INPUT: Final = (msgspec.DecodeError, UnicodeDecodeError, RecursionError)
 #: The exceptions that can be raised while decoding untrusted input, which may declare an impossible length.
 DECODE_ERRORS: Final = (msgspec.DecodeError, UnicodeDecodeError, RecursionError, MemoryError)
-
-T = TypeVar("T")
 
 
 def _registry() -> dict[int, type[Message]]:
@@ -109,12 +107,12 @@ class UnionDecoder:
         self.decode = decoder.decode
 
 
-def decoder_of(kind: type[T]) -> msgspec.msgpack.Decoder[T]:
+def decoder_of[T](kind: type[T]) -> msgspec.msgpack.Decoder[T]:
     """Return a decoder for a single struct or tuple type."""
     return msgspec.msgpack.Decoder(kind)
 
 
-def decode_stored(decode: Callable[[bytes], T], content: bytes) -> T:
+def decode_stored[T](decode: Callable[[bytes], T], content: bytes) -> T:
     """Decode data from a file, without mistaking a lack of memory for damage.
 
     Invalid content raises one of `INVALID_INPUT`. MemoryError is raised only if the content is well-formed.

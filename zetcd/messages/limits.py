@@ -2,13 +2,11 @@
 
 from __future__ import annotations
 
-from typing import TypeAlias
-
 from zetcd.messages.base import Message
 from zetcd.messages.kv import ResponseHeader
 
 #: A (user, prefix) pair that identifies what a limit applies to. One of the two elements is always empty.
-Holder: TypeAlias = tuple[str, bytes]
+Holder = tuple[str, bytes]
 
 
 class Limit(Message, frozen=True):

@@ -6,12 +6,11 @@ from collections.abc import Callable, Iterable, Iterator
 from contextlib import suppress
 from queue import SimpleQueue
 from resource import RLIM_INFINITY, RLIMIT_AS, RLIMIT_DATA, getrlimit
-from typing import Final, Generic, TypeVar
+from typing import Final
 
 from zetcd.common.threads import NoThread, start_thread
 from zetcd.runtime.processes.workers import usable_cores
 
-T = TypeVar("T")
 #: The most jobs that are pending when `JobThread.give` returns.
 PENDING_MAX: Final = 3
 #: The size of a batch. Each job has to win the GIL twice, which costs little at this size.
@@ -19,7 +18,7 @@ BATCH_BYTES: Final = 512 * 1024
 _ROW_COST_BYTES: Final = 256
 
 
-class JobThread(Generic[T]):
+class JobThread[T]:
     """Runs jobs that release the GIL, in order, in one daemon thread. Without a thread, it runs each job at once."""
 
     def __init__(self) -> None:

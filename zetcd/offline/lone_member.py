@@ -276,7 +276,7 @@ def _rebuilt_members(survey: Survey) -> Mapping[NodeID, Member]:
     try:
         with recovered_store(survey, survey.paths.data_dir) as store, store.read() as transaction:
             return load_members(transaction)
-    except (ZetcdError, OSError, lmdb.Error):
+    except ZetcdError, OSError, lmdb.Error:
         return {}
 
 
@@ -321,7 +321,7 @@ def is_listening(url: str) -> bool:
     """Return whether a process accepts connections at a peer URL."""
     try:
         socket.create_connection(parse_url(url, PEER_SCHEMES), _RESPONSE_SECONDS).close()
-    except (OSError, ValueError):
+    except OSError, ValueError:
         return False
     return True
 

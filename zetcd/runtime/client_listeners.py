@@ -41,7 +41,7 @@ def bind_listeners(
         for url in urls:
             bound = _bind(url, key, is_shared=is_shared)
             listeners.append(Listener(bound, is_secure(url)))
-    except (OSError, PortInUse):
+    except OSError, PortInUse:
         for listener in listeners:
             listener.socket.close()
         raise

@@ -42,5 +42,5 @@ class SystemClock:
         """Return this thread's run queue wait time in seconds, or 0 if the kernel does not report it."""
         try:
             return int(Path("/proc/thread-self/schedstat").read_bytes().split()[1]) / 1e9
-        except (OSError, IndexError, ValueError):
+        except OSError, IndexError, ValueError:
             return 0.0

@@ -230,7 +230,7 @@ class JwtTokens:
                 claims: bytes = self._signer.decode(text, key, (self._method,))
             except InvalidSignatureError:
                 continue
-            except (PyJWTError, ValueError, TypeError, RecursionError):
+            except PyJWTError, ValueError, TypeError, RecursionError:
                 # PyJWT parses the header before verifying the signature, and some parsing errors are not wrapped in its
                 # own exception type.
                 return None

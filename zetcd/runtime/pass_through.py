@@ -77,7 +77,7 @@ class PassThrough:
         for _ in range(_ACCEPTS_PER_BATCH):
             try:
                 self._proxy(listener.accept()[0])
-            except (BlockingIOError, ConnectionError):
+            except BlockingIOError, ConnectionError:
                 return
             except OSError as error:
                 self.failed(str(error))

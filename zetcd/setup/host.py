@@ -255,7 +255,7 @@ class Host:
                 command, user=user.pw_uid, group=user.pw_gid, extra_groups=[],
                 cwd="/", capture_output=True, check=True, timeout=_COMMAND_SECONDS,
             )  # fmt: skip
-        except (OSError, subprocess.SubprocessError):
+        except OSError, subprocess.SubprocessError:
             return False
         return True
 

@@ -179,7 +179,7 @@ def parse_secret(content: bytes, source: str) -> ClusterSecret:
     try:
         lines = plain_text(content, source).split("\n")
         return msgspec.json.decode("\n".join(map(str.strip, lines)), type=ClusterSecret)
-    except (msgspec.DecodeError, ValueError, RecursionError):
+    except msgspec.DecodeError, ValueError, RecursionError:
         raise SetupError(
             f"{source} is damaged, was written by a newer version, or is not a join secret; copy join.secret "
             "from an existing member",

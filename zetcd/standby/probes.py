@@ -38,7 +38,7 @@ def http_get(address: WebAddress, tls: TlsOptions, path: str) -> tuple[int, byte
             connection.request("GET", path)
             with connection.getresponse() as response:
                 return response.status, response.read(_PAGE_BYTES_MAX)
-    except (OSError, http.client.HTTPException):
+    except OSError, http.client.HTTPException:
         return 0, b""
 
 

@@ -16,7 +16,7 @@ from collections import deque
 from collections.abc import Iterator, Sequence
 from contextlib import suppress
 from dataclasses import dataclass, field
-from typing import Final, Generic, Self, TypeVar
+from typing import Final, Self
 from urllib.parse import urlsplit
 
 from google.protobuf.empty_pb2 import Empty
@@ -49,9 +49,6 @@ from zetcd.errors import (
 )
 from zetcd.gateway.etcd.proto import rpc_pb2 as pb
 from zetcd.messages.base import Message as Struct
-
-R = TypeVar("R", bound=Message)
-S = TypeVar("S", bound=Struct)
 
 #: The default timeout for calls to the source.
 CALL_SECONDS: Final = 5.0
@@ -231,7 +228,7 @@ class SourceClient:
                     raise
         self._token = token
 
-    def call(
+    def call[R: Message](
         self, method: str, request: Message, kind: type[R], seconds: float = CALL_SECONDS
     ) -> R:
         """Call a gRPC method and return its response.
@@ -243,7 +240,7 @@ class SourceClient:
         """
         return self.calls(method, [request], kind, seconds)[0]
 
-    def call_zetcd(
+    def call_zetcd[S: Struct](
         self, request: Struct, kind: type[S], seconds: float = CALL_SECONDS
     ) -> tuple[int, S]:
         """Make a zetcd-specific call and return the cluster id and response. Raise the same errors as `call`."""
@@ -255,10 +252,10 @@ class SourceClient:
         data = carried.SerializeToString()
         try:
             return pb.CompactionResponse.FromString(data).header.cluster_id, decode(kind, data)
-        except (DecodeError, ValueError):
+        except DecodeError, ValueError:
             raise self.failure(Code.UNAVAILABLE, "cannot decode the response") from None
 
-    def call_if_served(
+    def call_if_served[S: Struct](
         self, request: Struct, kind: type[S], seconds: float = CALL_SECONDS
     ) -> tuple[int, S] | None:
         """Make a call like `call_zetcd`, but return None if the source does not implement it.
@@ -275,7 +272,7 @@ class SourceClient:
                     self._unimplemented.add(type(request))
         return None
 
-    def calls(
+    def calls[R: Message](
         self, method: str, requests: Sequence[Message], kind: type[R], seconds: float = CALL_SECONDS
     ) -> list[R]:
         """Send idempotent requests, each with a timeout of ``seconds``, and return the responses in order."""
@@ -290,7 +287,7 @@ class SourceClient:
         self.login(seconds)
         return list(self._responses(method, requests, kind, seconds))
 
-    def _responses(
+    def _responses[R: Message](
         self, method: str, requests: Sequence[Message], kind: type[R], seconds: float
     ) -> Iterator[R]:
         if self._token is None:
@@ -307,7 +304,7 @@ class SourceClient:
             for each in waiting:
                 each.close()
 
-    def stream(
+    def stream[R: Message](
         self, method: str, request: Message, kind: type[R], *, ends: bool = True
     ) -> Stream[R]:
         """Start a streaming call that is canceled if the source member loses its leader.
@@ -328,7 +325,7 @@ class SourceClient:
             seconds
         )
 
-    def _begin(
+    def _begin[R: Message](
         self,
         method: str,
         request: Message,
@@ -422,7 +419,7 @@ class SourceClient:
         return True
 
 
-class Stream(Generic[R]):
+class Stream[R: Message]:
     """The stream of responses to a single call."""
 
     def __init__(

@@ -9,7 +9,6 @@ from __future__ import annotations
 import os
 from collections.abc import Iterable, Sequence
 from dataclasses import dataclass
-from typing import TypeVar
 
 from zetcd.messages.node import ActorReport, MetricSample
 from zetcd.messages.state import (
@@ -29,7 +28,6 @@ from zetcd.supervision.node_status import ActorStatus
 from zetcd.supervision.restart_policy import ActorKey, RestartPolicy
 
 _NO_FACTS: tuple[tuple[str, str], ...] = ()
-_State = TypeVar("_State")
 
 
 @dataclass(slots=True)
@@ -118,7 +116,7 @@ class ProcessTable:
             },
         )
 
-    def _state(self, kind: type[_State]) -> _State | None:
+    def _state[State](self, kind: type[State]) -> State | None:
         return next((each.state for each in self.all() if isinstance(each.state, kind)), None)
 
     def reported_samples(self) -> tuple[MetricSample, ...]:

@@ -133,7 +133,7 @@ class RepairFiles:
                     if 0 < last_index <= last:
                         # The wal actor may still be writing the rest of the log.
                         break
-        except (WalCorruption, OSError):
+        except WalCorruption, OSError:
             return False
         return last >= max(1, last_index) and (first == 1 or self._has_intact_checkpoint(first - 1))
 

@@ -135,7 +135,7 @@ def _diagnose_timeout(name: str, path: Path, seconds: float) -> NodeReply:
                 probe.getsockopt(SOL_SOCKET, SO_PEERCRED, _CREDENTIALS.size)
             )
         state = psutil.Process(pid).status()
-    except (BlockingIOError, psutil.Error):
+    except BlockingIOError, psutil.Error:
         # Either the listen backlog is full or the process is in another container.
         return _SilentReply(name, None, silent)
     except PermissionError:

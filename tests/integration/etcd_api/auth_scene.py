@@ -9,7 +9,7 @@ from collections.abc import Callable, Iterator
 from contextlib import ExitStack, contextmanager
 from functools import partial
 from pathlib import Path
-from typing import Any, TypeVar
+from typing import Any
 
 import pytest
 from google.protobuf.message import Message
@@ -39,8 +39,6 @@ from tests.ports import free_ports
 from zetcd.gateway.etcd.proto import auth_pb2
 from zetcd.gateway.etcd.proto import rpc_pb2 as pb
 
-T = TypeVar("T", bound=Callable[..., None])
-W = TypeVar("W", bound=Way)
 #: A function that makes a call that must succeed and returns the response.
 Admin = Callable[[str, Message], Any]
 
@@ -50,7 +48,7 @@ MARKS = [pytest.mark.integration, pytest.mark.timeout(2400)]
 _NUMBERS = itertools.count()
 
 
-def case(*numbers: int, **left_out: str) -> Callable[[T], T]:
+def case[T: Callable[..., None]](*numbers: int, **left_out: str) -> Callable[[T], T]:
     """Tag a test with its case numbers, and run it once per client type if it uses the ``way`` fixture.
 
     ``left_out`` specifies the client types that do not support these cases, with a reason for each.
@@ -169,7 +167,7 @@ client-cert-auth = true
     def ports(self, node: Node) -> Ports:
         return Ports(node.client_port, self._tls_ports.get(node, 0), node.native_port)
 
-    def way(self, kind: type[W], node: Node | None = None) -> W:
+    def way[W: Way](self, kind: type[W], node: Node | None = None) -> W:
         return kind(self.ports(node or self.node), self.authority.directory)
 
     def ways(self, node: Node | None = None) -> list[Way]:

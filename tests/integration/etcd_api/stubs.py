@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 from collections.abc import Callable, Iterator
-from typing import Any, Protocol, TypeVar, cast
+from typing import Any, Protocol, cast
 
 import grpc
 from google.protobuf.descriptor import MethodDescriptor
@@ -11,9 +11,6 @@ from google.protobuf.message import Message
 from google.protobuf.message_factory import GetMessageClass
 
 from zetcd.gateway.etcd.proto import health_pb2, rpc_pb2, v3election_pb2, v3lock_pb2
-
-R = TypeVar("R", bound=Message)
-R_co = TypeVar("R_co", bound=Message, covariant=True)
 
 SECONDS_MAX = 60.0
 FILES = (rpc_pb2, v3lock_pb2, v3election_pb2, health_pb2)
@@ -26,12 +23,12 @@ METHODS: dict[str, MethodDescriptor] = {
 Metadata = tuple[tuple[str, str], ...]
 
 
-class Stream(Protocol[R_co]):
+class Stream[R: Message](Protocol):
     """The object that grpcio returns for a streaming call."""
 
-    def __iter__(self) -> Iterator[R_co]: ...
+    def __iter__(self) -> Iterator[R]: ...
 
-    def __next__(self) -> R_co: ...
+    def __next__(self) -> R: ...
 
     def cancel(self) -> None: ...
 
@@ -81,7 +78,7 @@ class EtcdClient:
             response_deserializer=GetMessageClass(method.output_type).FromString,
         )
 
-    def call(
+    def call[R: Message](
         self,
         name: str,
         request: Message,
@@ -95,7 +92,7 @@ class EtcdClient:
         assert isinstance(response, answer)
         return response
 
-    def stream(
+    def stream[R: Message](
         self,
         name: str,
         request: Message | Iterator[Message],

@@ -26,7 +26,7 @@ def write(prefix, tls, endpoints):
         key = f"{prefix}{number}"
         try:
             made = ask(tls, endpoint, 5, {"metadata": {"name": key}})
-        except (OSError, http.client.HTTPException):
+        except OSError, http.client.HTTPException:
             pass
         else:
             print(

@@ -157,5 +157,5 @@ class Machine:
         """Return the machine's pids, excluding container processes, which are in nested cgroups."""
         try:
             return list(map(int, Path(self._cgroups()["pids"], "cgroup.procs").read_text().split()))
-        except (KeyError, FileNotFoundError):
+        except KeyError, FileNotFoundError:
             return []

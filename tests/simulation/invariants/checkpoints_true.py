@@ -44,7 +44,7 @@ class CheckpointsTrue(Invariant):
         files, name = checkpoint_files(node), name_of(snapshot)
         try:
             info = files.verify(name)
-        except (FileNotFoundError, CorruptCheckpoint):
+        except FileNotFoundError, CorruptCheckpoint:
             # A different invariant reports missing or corrupt checkpoints.
             return
         index = snapshot.index

@@ -100,7 +100,7 @@ def durable_checkpoint(node: Observed, name: CheckpointName) -> CheckpointInfo |
     """Return a durable checkpoint, or None if it is missing or corrupt."""
     try:
         return checkpoint_files(node).verify(name)
-    except (FileNotFoundError, CorruptCheckpoint):
+    except FileNotFoundError, CorruptCheckpoint:
         return None
 
 

@@ -85,7 +85,7 @@ def _fits(request: RequestOp, result: object, response: Message) -> bool:
     succeeded, *results = result
     branch = request.success if succeeded else request.failure
     is_same_branch = (response.succeeded, len(response.responses)) == (succeeded, len(branch))
-    return is_same_branch and all(map(_fits, branch, results, response.responses))
+    return is_same_branch and all(map(_fits, branch, results, response.responses, strict=False))
 
 
 def check_keys(window: Window, request: RequestOp, response: Message) -> None:

@@ -225,7 +225,7 @@ class Accident:
         try:
             log = durable_log(node)
             indexes = [files.verify(name).snapshot.index for name in files.names()]
-        except (WalCorruption, CorruptCheckpoint, OSError):
+        except WalCorruption, CorruptCheckpoint, OSError:
             return False
         return not log.is_recovering and max(indexes, default=0) >= log.mark.index
 

@@ -11,7 +11,6 @@ from __future__ import annotations
 from collections.abc import Callable
 from pathlib import Path
 from random import Random
-from typing import TypeVar
 
 import zmq
 
@@ -80,8 +79,6 @@ _Everything = (
 _ANSWERS = UnionDecoder(UnaryResponse | ErrorBody)
 decode_batch = decoder_of(ProposalBatch).decode
 
-M = TypeVar("M", bound=Message)
-
 
 class Neighbour:
     """A stand-in for an actor that records every message it receives."""
@@ -95,7 +92,7 @@ class Neighbour:
         self.received += fresh
         return len(fresh)
 
-    def of(self, kind: type[M]) -> list[M]:
+    def of[M: Message](self, kind: type[M]) -> list[M]:
         """Return all messages of the given type received so far."""
         return [each.message for each in self.received if isinstance(each.message, kind)]
 

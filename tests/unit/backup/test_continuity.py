@@ -316,17 +316,17 @@ def test_members_that_begin_at_different_checkpoints_write_one_archive(
     with ExitStack() as opened:
         members = [opened.enter_context(closing(History(tmp_path / each))) for each in "ab"]
         archivers = {}
-        for name, member, early in zip("ab", members, (60, 63), strict=True):
-            member.add_entries(early)
-            member.release(member.checkpoint())
-            member.add_entries(65 - early)
-            made = Archiver(member.paths, stored, MemberObservation, seconds_max=0.0)
+        for name, each, early in zip("ab", members, (60, 63), strict=True):
+            each.add_entries(early)
+            each.release(each.checkpoint())
+            each.add_entries(65 - early)
+            made = Archiver(each.paths, stored, MemberObservation, seconds_max=0.0)
             archivers[name] = opened.enter_context(closing(made))
         assert len(stored.contents().bases) == 2
 
         def turn(names: str) -> None:
-            for member in members:
-                member.add_entries(4)
+            for each in members:
+                each.add_entries(4)
             for name in names:
                 archivers[name].step(1.0, SECOND)
             revision = members[0].revision

@@ -27,7 +27,7 @@ class EntryMark:
         """Return the marked index, or 0 if there is none."""
         try:
             return int(self._path.read_bytes())
-        except (OSError, ValueError):
+        except OSError, ValueError:
             return 0
 
     def write(self, index: Index) -> None:

@@ -16,7 +16,7 @@ from collections.abc import Callable
 from contextlib import suppress
 from dataclasses import dataclass, field
 from pathlib import Path
-from typing import Protocol, TypeVar
+from typing import Protocol
 
 import structlog
 
@@ -48,9 +48,6 @@ class OpenTables(Backend, Protocol):
 
     def close(self) -> None:
         """Close the file. There must be no open transaction."""
-
-
-_Tables = TypeVar("_Tables", bound=OpenTables)
 
 
 @dataclass(slots=True)
@@ -124,15 +121,15 @@ def _rebuilt_bytes(config: Config, filesystem: FileSystem) -> int:
     return 0
 
 
-def open_tables_of(
+def open_tables_of[Tables: OpenTables](
     config: Config,
     files: FileSystem,
     here: str,
-    open_tables: Callable[[Path], _Tables],
+    open_tables: Callable[[Path], Tables],
     damaged_files: DamagedFiles | None = None,
     *,
     make_store: StoreFactory | None = None,
-) -> _Tables:
+) -> Tables:
     """Rebuild the store file if it cannot be trusted, then open it with ``open_tables``."""
     found = damaged_files or DamagedFiles()
     found.suspect_index = read_ledger(files, config.data_dir).suspect_index()
@@ -216,7 +213,7 @@ def _restore(
     try:
         _refuse_foreign(config, files, name)
         files.restore(name, str(directory), read_keys(config.encryption_key_file), make_store)
-    except (DataDirMismatch, MissingEncryptionKey):
+    except DataDirMismatch, MissingEncryptionKey:
         # Either error could be caused by a corrupt checkpoint description, and the only way to detect that is to verify
         # the whole file's checksum.
         files.verify(name)

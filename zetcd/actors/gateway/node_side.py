@@ -11,7 +11,7 @@ import random
 import sys
 import time
 from collections.abc import Callable, Iterator
-from typing import Final, Generic, TypeVar
+from typing import Final
 
 import structlog
 
@@ -156,8 +156,6 @@ _DELIVERED_WORK_MAX: Final = 2_000
 #: The number of event bytes that count as one response toward `_DELIVERED_WORK_MAX`.
 _DELIVERED_BYTES_PER_WORK: Final = 1_024
 
-G = TypeVar("G", bound=ProtocolGateway)
-
 
 def audit_of(config: Config) -> Audit | None:
     """Return the gateway's audit log, or None if auditing is disabled."""
@@ -253,7 +251,7 @@ def recipient_of(query: ToApply) -> Address:
     return PASSWORD if type(query) in (PasswordCheck, PasswordHash) else APPLY
 
 
-class GatewayActor(Actor, Generic[G]):
+class GatewayActor[G: ProtocolGateway](Actor):
     """The base class of both gateway actors.
 
     The base class communicates with the node's other actors, and subclasses serve the clients.

@@ -15,7 +15,7 @@ from collections.abc import Callable, Generator
 from contextlib import closing
 from dataclasses import dataclass
 from functools import partial
-from typing import Final, TypeAlias
+from typing import Final
 
 import structlog
 
@@ -48,7 +48,7 @@ _INTERVAL_SECONDS_MAX: Final = 3_600.0
 _PAUSE_SECONDS: Final = 0.5
 
 #: A scrub round is a generator that yields its approximate progress after each slice, or None while it is waiting.
-_Slices: TypeAlias = Generator[float | None, None, None]
+type _Slices = Generator[float | None]
 
 
 @dataclass(slots=True)
@@ -193,7 +193,7 @@ class Scrubber:
             if reason := (yield from self._verify(read, position / len(names), if_missing="")):
                 self._record_damage(DamageFound(Part.CHECKPOINT, reason, str(name)))
 
-    def _read_checkpoint(self, name: CheckpointName) -> Generator[None, None, None]:
+    def _read_checkpoint(self, name: CheckpointName) -> Generator[None]:
         with closing(self._files.verification(name)) as verification:
             while verification.step():
                 yield
@@ -219,7 +219,7 @@ class Scrubber:
 
     def _verify(
         self,
-        read: Callable[[], Generator[None, None, None]],
+        read: Callable[[], Generator[None]],
         progress: float,
         if_missing: str,
         patience: float = PERSISTENT_ERROR_SECONDS,

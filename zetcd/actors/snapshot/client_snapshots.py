@@ -79,7 +79,7 @@ class _Backup:
     is_suspended: bool = False
     #: The generator that builds the file, or None while the request is waiting for the store. While waiting,
     #: ``used_at`` is the time at which the wait began.
-    steps: Generator[None, None, None] | None = None
+    steps: Generator[None] | None = None
     stored: SpillFile | None = None
     #: The content of ``stored``, which is encrypted if the store is.
     file: CompressedCopy | None = None
@@ -325,7 +325,7 @@ class Backups:
         ]
         return min([*times, self._memory.next_measure if self._memory_bytes() else float("inf")])
 
-    def _write_file(self, backup: _Backup, source: CheckpointSource) -> Generator[None, None, None]:
+    def _write_file(self, backup: _Backup, source: CheckpointSource) -> Generator[None]:
         """Make the compressed copy, and release the store's history."""
         size = 0
         while not size:

@@ -10,7 +10,7 @@ from contextlib import contextmanager, suppress
 from datetime import timedelta
 from functools import partial
 from itertools import chain
-from typing import TYPE_CHECKING, Final, TypeVar, cast
+from typing import TYPE_CHECKING, Final, cast
 from urllib.parse import urlsplit
 
 import obstore
@@ -60,7 +60,6 @@ _QUICK_RETRIES: Final = 5
 #: A multipart upload cannot be repeated as a whole, so obstore retries each part until the time is up.
 _PART_RETRIES: Final = 1_000
 
-_T = TypeVar("_T")
 
 #: Maps error message patterns to explanations. The first match wins.
 _CAUSES: Final = tuple(
@@ -202,7 +201,7 @@ class CloudStore:
         timeout = longer_timeout(urlsplit(self._url).scheme, os.environ, bytes_count)
         return {**self._options, "timeout": timeout} if timeout else self._options
 
-    def _send(self, request: Callable[[LibraryStore], _T], bytes_count: int = 0) -> _T:
+    def _send[T](self, request: Callable[[LibraryStore], T], bytes_count: int = 0) -> T:
         """Send a request, and repeat it for as long as the server is busy and time remains."""
         options = self._options_for(bytes_count)
         store = self._store if options is self._options else self._open(options)

@@ -274,7 +274,7 @@ def _read(source: socket.socket, target: bytearray, bytes_max: int) -> bool:
     while len(target) < bytes_max:
         try:
             data = source.recv(_READ_BYTES)
-        except (BlockingIOError, ssl.SSLWantReadError, ssl.SSLWantWriteError):
+        except BlockingIOError, ssl.SSLWantReadError, ssl.SSLWantWriteError:
             return True
         if not data:
             return False
@@ -287,6 +287,6 @@ def _write(target: socket.socket, data: bytearray) -> None:
     while data:
         try:
             count = target.send(data)
-        except (BlockingIOError, ssl.SSLWantReadError, ssl.SSLWantWriteError):
+        except BlockingIOError, ssl.SSLWantReadError, ssl.SSLWantWriteError:
             return
         del data[:count]

@@ -144,7 +144,7 @@ def prove_command(
         try:
             with proof_recorder(archive, print_note) as record, show_progress() as progress:
                 proof = record(_prove_as_restore(source, archive, live, scratch, progress))
-        except (CorruptArchive, NotArchived):
+        except CorruptArchive, NotArchived:
             if file is not None:
                 write_metrics(file, archive, None, time.time())
             raise

@@ -9,7 +9,7 @@ import selectors
 import sys
 import time
 from collections.abc import Coroutine, Iterator
-from typing import Final, TypeVar
+from typing import Final
 
 import click
 
@@ -21,8 +21,6 @@ from zetcd.commands.temporary_nodes import with_log
 from zetcd.commands.zetcdctl.put_load import Load, run_load
 from zetcd.errors import ZetcdError
 from zetcd.runtime.processes.stop_signals import received_signals
-
-T = TypeVar("T")
 
 CLIENTS: Final = (1, MANY_CLIENTS)
 #: How long a member may take to accept its first put. A start needs dozens of syncs.
@@ -103,7 +101,7 @@ class Meter:
                 member.system, delay_ms, clients, tally, seconds=elapsed, idle_seconds=idle
             )
 
-    def _run(self, member: Member, work: Coroutine[None, None, T]) -> tuple[T, float]:
+    def _run[T](self, member: Member, work: Coroutine[None, None, T]) -> tuple[T, float]:
         """Return the result of ``work``, and the seconds for which it had nothing to do but wait."""
 
         async def watch() -> T:

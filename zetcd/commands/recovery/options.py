@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 from collections.abc import Callable
-from typing import Final, TypeVar
+from typing import Final
 
 import click
 
@@ -24,10 +24,10 @@ _ABOVE: Final = click.option(
     help="Start above this revision, even if the clock is wrong.",
 )
 
-Decorated = TypeVar("Decorated", bound=Callable[..., object] | click.Command)
 
-
-def recovery_options(command: Decorated) -> Decorated:
+def recovery_options[Decorated: Callable[..., object] | click.Command](
+    command: Decorated,
+) -> Decorated:
     """Add the options whose values `recovery_from` takes."""
     return _BUMP(_ABOVE(command))
 

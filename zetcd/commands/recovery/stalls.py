@@ -7,15 +7,14 @@ from collections.abc import Callable
 from concurrent.futures import Future, wait
 from contextlib import suppress
 from threading import Thread, get_ident
-from typing import Final, TypeVar
+from typing import Final
 
 from zetcd.commands.progress_bars import show_progress
 
-_T = TypeVar("_T")
 _STALL_SECONDS: Final = 30
 
 
-def unless_stalled(read: Callable[[], _T], label: str, seconds: int = _STALL_SECONDS) -> _T:
+def unless_stalled[T](read: Callable[[], T], label: str, seconds: int = _STALL_SECONDS) -> T:
     """Return the result of ``read``, and show ``label`` on a terminal meanwhile.
 
     A blocked system call cannot be interrupted, so ``read`` runs in a thread that can be abandoned. That thread's CPU
@@ -25,7 +24,7 @@ def unless_stalled(read: Callable[[], _T], label: str, seconds: int = _STALL_SEC
         TimeoutError: ``read`` has made no progress for ``seconds``.
     """
     clock: Future[int] = Future()
-    result: Future[_T] = Future()
+    result: Future[T] = Future()
 
     def run() -> None:
         clock.set_result(time.pthread_getcpuclockid(get_ident()))

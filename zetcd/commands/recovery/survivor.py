@@ -151,7 +151,7 @@ def format_table(rows: list[tuple[str, ...]]) -> Iterator[str]:
     """Yield the rows with their columns aligned."""
     widths = [max(map(len, column)) for column in zip(*rows, strict=True)]
     for row in rows:
-        yield "  ".join(map(str.ljust, row, widths)).rstrip()
+        yield "  ".join(map(str.ljust, row, widths, strict=False)).rstrip()
 
 
 def member_row(member: Candidate) -> tuple[str, ...]:

@@ -197,7 +197,7 @@ def _add(settings: Settings, name: str, read: Callable[[], Settings]) -> None:
         return
     try:
         one = read()
-    except (UsageError, LauncherError):
+    except UsageError, LauncherError:
         flag = ACCEPTED.get(name)
         if flag.treatment is Treatment.ACTED_ON if flag else settings.file:
             raise

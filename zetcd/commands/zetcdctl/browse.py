@@ -7,7 +7,7 @@ from __future__ import annotations
 
 import time
 from collections.abc import Iterator
-from typing import Final, TypeVar
+from typing import Final
 
 import click
 import msgspec
@@ -26,8 +26,6 @@ from zetcd.health.overview.text import overview_text
 from zetcd.health.verdict.text import table
 from zetcd.health.words import timestamp
 from zetcd.messages import browse
-
-R = TypeVar("R", bound=browse.BrowseResponse)
 
 #: How many times to poll for details about the other members. A member's details are not available until it sends its
 #: next report.
@@ -57,7 +55,7 @@ def _is_json(cli: Cli) -> bool:
     return cli.flags.write_out == "json"
 
 
-def _call(cli: Cli, request: browse.BrowseRequest, kind: type[R]) -> R:
+def _call[R: browse.BrowseResponse](cli: Cli, request: browse.BrowseRequest, kind: type[R]) -> R:
     try:
         return cli.client.call(request, kind)
     except ZetcdError as error:

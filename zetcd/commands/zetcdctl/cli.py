@@ -198,7 +198,7 @@ class Cli:
         for flag in (x for x in GLOBAL_FLAGS if x.name in texts and (not names or x.name in names)):
             try:
                 value = _TYPES.get(flag.kind, str)(texts[flag.name])
-            except (click.BadParameter, ValueError):
+            except click.BadParameter, ValueError:
                 # etcdctl goes on without a warning.
                 value, result = (
                     (None, "is ignored") if flag.takes_value else (False, "counts as false")

@@ -102,7 +102,7 @@ def run(arguments: list[str], spent_seconds: float = 0.0) -> int:
     except click.ClickException as error:
         code = Exit.BAD_ARGUMENTS if isinstance(error.__cause__, EmptyValue) else Exit.ERROR
         return _end(_format_usage_error(error), code)
-    except (KeyboardInterrupt, click.Abort):
+    except KeyboardInterrupt, click.Abort:
         return Exit.INTERRUPTED
     except BrokenPipeError:
         return Exit.IO

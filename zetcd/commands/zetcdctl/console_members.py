@@ -11,7 +11,7 @@ import asyncio
 import time
 from collections.abc import Coroutine, Iterable
 from contextlib import closing, suppress
-from typing import Final, TypeVar
+from typing import Final
 
 import h11
 
@@ -21,7 +21,6 @@ from zetcd.client.web import WebAddress, parse_web_address
 from zetcd.commands.zetcdctl.cli import emit
 from zetcd.commands.zetcdctl.exits import CtlError, Exit
 
-T = TypeVar("T")
 Streams = tuple[asyncio.StreamReader, asyncio.StreamWriter]
 Headers = Iterable[tuple[bytes, bytes]]
 
@@ -91,7 +90,7 @@ class Members:
             streams[1].close()
         raise _unreachable(failures.values())
 
-    async def until_left(self, work: Coroutine[None, None, T]) -> T | None:
+    async def until_left[T](self, work: Coroutine[None, None, T]) -> T | None:
         """Return the result of ``work``, or cancel it and return None if the proxy leaves its member first."""
         return await _first(work, self._wait_for(self._left))
 
@@ -167,7 +166,7 @@ class Members:
         await event.wait()
 
 
-async def _first(*works: Coroutine[None, None, T]) -> T:
+async def _first[T](*works: Coroutine[None, None, T]) -> T:
     """Return the result of the coroutine that finishes first, and cancel the others."""
     tasks = [asyncio.create_task(each) for each in works]
     try:

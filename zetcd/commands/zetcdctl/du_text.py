@@ -45,7 +45,7 @@ def du_lines(largest: LargestChildren, separator: bytes, program: str = "zetcdct
     widths = [max(map(len, column)) for column in zip(*rows, strict=True)]
     names = ["NAME", *(name for _, name in named)]
     lines = [
-        "  ".join([*map(str.rjust, row, widths), name])
+        "  ".join([*map(str.rjust, row, widths, strict=False), name])
         for row, name in zip(rows, names, strict=True)
     ]
     first = children[0]

@@ -7,7 +7,7 @@ import time
 from collections.abc import Callable
 from concurrent.futures import ThreadPoolExecutor
 from contextlib import suppress
-from typing import Final, TypeVar
+from typing import Final
 
 import click
 
@@ -26,8 +26,6 @@ from zetcd.commands.zetcdctl.printer import (
 )
 from zetcd.errors import PermissionDenied, Unhealthy, ZetcdError
 from zetcd.messages.cluster import REBUILDING, StatusResponse
-
-T = TypeVar("T")
 
 #: The key that etcdctl reads to check an endpoint's health. The key does not have to exist.
 _HEALTH_KEY: Final = b"health"
@@ -181,7 +179,7 @@ def hashkv(cli: Cli, *, cluster: bool, rev: int) -> None:
     _end(error)
 
 
-def _query_each(
+def _query_each[T](
     cli: Cli, urls: tuple[str, ...], what: str, ask: Callable[[str, Client], T]
 ) -> tuple[list[T], ZetcdError | None]:
     """Query every endpoint, printing failures to stderr. Return the results and the last error, if any."""

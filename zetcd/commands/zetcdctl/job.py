@@ -14,7 +14,7 @@ import time
 from collections.abc import Callable, Sequence
 from contextlib import closing, suppress
 from queue import Empty, SimpleQueue
-from typing import Final, TypeAlias
+from typing import Final
 
 from zetcd.commands.zetcdctl.exits import CtlError, Exit, warn
 from zetcd.commands.zetcdctl.job_guard import Deadlines, Guard
@@ -28,7 +28,7 @@ _SENDER_SECONDS: Final = 0.2
 _REPEAT_SECONDS: Final = 1.0
 
 #: Brings the guard up to date, and returns whether the process group was sent the given signal.
-_Consult: TypeAlias = Callable[[int], bool]
+type _Consult = Callable[[int], bool]
 
 
 class Job:

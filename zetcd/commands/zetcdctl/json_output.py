@@ -10,7 +10,7 @@ from __future__ import annotations
 import json
 from base64 import b64encode
 from collections.abc import Callable, Mapping, Sequence
-from typing import Final, TypeAlias, cast
+from typing import Final, cast
 
 from zetcd.commands.zetcdctl.printer import (
     AuthChanged,
@@ -52,8 +52,8 @@ from zetcd.messages.lease import LeaseGrantResponse, LeaseKeepAliveResponse, Lea
 from zetcd.messages.limits import LimitListResponse
 from zetcd.messages.watch import WatchResponse
 
-Json: TypeAlias = "Mapping[str, Json] | list[Json] | str | int | bool | None"
-Fields: TypeAlias = "dict[str, Json]"
+type Json = Mapping[str, Json] | list[Json] | str | int | bool | None
+type Fields = dict[str, Json]
 
 
 def render(what: Printable, origin: Origin, is_hex: bool) -> bytes:

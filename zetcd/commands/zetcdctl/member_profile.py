@@ -45,5 +45,5 @@ def member_profile(path: str = PROFILE) -> dict[str, str]:
         return members | {each: variables[f"ETCDCTL_{each.upper()}"] for each in flags}
     except NotUtf8 as error:
         sys.exit(f"Error: {error}")
-    except (OSError, ValueError, KeyError):
+    except OSError, ValueError, KeyError:
         return {}

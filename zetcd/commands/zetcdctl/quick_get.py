@@ -30,7 +30,7 @@ def quick_get(arguments: Sequence[str], environment: Mapping[str, str]) -> int |
     """Run a simple command and return its exit code, or None if the full client is needed."""
     try:
         lines = _lines(QuickCommand(arguments, environment))
-    except (OSError, ValueError, IndexError, RecursionError):
+    except OSError, ValueError, IndexError, RecursionError:
         return None
     except KeyboardInterrupt:
         return Exit.INTERRUPTED

@@ -9,9 +9,9 @@ from zetcd import __version__
 
 TYPE_CHECKING = False
 if TYPE_CHECKING:
-    from typing import BinaryIO, Final, TypeAlias
+    from typing import BinaryIO, Final
 
-_Value: TypeAlias = "int | bytes | list[_Value]"
+type _Value = int | bytes | list[_Value]
 
 _FRAME_BYTES_MAX: Final = 4 << 20
 #: The ZMTP 3.0 (RFC 23) greeting for the NULL security mechanism, and the frame flags.

@@ -4,7 +4,7 @@ from __future__ import annotations
 
 import sys
 from collections.abc import Callable, Iterable, Iterator
-from typing import Final, TypeVar
+from typing import Final
 
 import click
 
@@ -14,8 +14,6 @@ from zetcd.commands.zetcdctl.standard_input import read_input, waiting_line
 from zetcd.commands.zetcdctl.txn_syntax import invalid, parse_compare, parse_operation
 from zetcd.common.go_text import quote
 from zetcd.messages.kv import TxnRequest, TxnResponse
-
-T = TypeVar("T")
 
 _SHOWN_BYTES: Final = 60
 
@@ -43,7 +41,7 @@ def read_txn(lines: Iterable[str], prompt: Callable[[str], None]) -> TxnRequest:
     return TxnRequest(compares, success, failure)
 
 
-def _section(lines: Iterator[str], parse: Callable[[str], T]) -> tuple[T, ...]:
+def _section[T](lines: Iterator[str], parse: Callable[[str], T]) -> tuple[T, ...]:
     """Parse lines up to the next blank line."""
     parsed: list[T] = []
     for line in lines:

@@ -10,7 +10,7 @@ from contextlib import contextmanager, suppress
 from dataclasses import replace
 from functools import partial
 from pathlib import Path
-from typing import Final, TypeVar
+from typing import Final
 
 import click
 from click.core import ParameterSource
@@ -67,10 +67,10 @@ _OF_MEMBER: Final = (
     "initial_cluster_token",
 )
 
-Decorated = TypeVar("Decorated", bound=Callable[..., object] | click.Command)
 
-
-def member_options(command: Decorated) -> Decorated:
+def member_options[Decorated: Callable[..., object] | click.Command](
+    command: Decorated,
+) -> Decorated:
     """Add the options used by `member_of` and `recovery_of`, except for ``--initial-cluster-token``."""
     for option in reversed(_OPTIONS):
         option(command)

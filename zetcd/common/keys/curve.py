@@ -212,5 +212,5 @@ def _is_key(text: str) -> bool:
         return False
     try:
         return len(z85.decode(text)) == _KEY_BYTES
-    except (KeyError, ValueError, struct.error):
+    except KeyError, ValueError, struct.error:
         return False

@@ -185,7 +185,7 @@ class EncryptionKeys:
             if cipher is None:
                 cipher = self._cipher_of(head)
             return cipher.decrypt(content[_HEAD.size : _NONCE_END], content[_NONCE_END:], place)
-        except (_invalid_tag(), ValueError, struct.error):
+        except _invalid_tag(), ValueError, struct.error:
             raise DamagedCiphertext(f"failed to decrypt {len(content)} bytes") from None
 
     def peek(self, start: bytes) -> bytes:

@@ -12,7 +12,7 @@ from __future__ import annotations
 import hashlib
 import re
 from collections.abc import Iterable, Sequence
-from typing import Annotated, Final, NamedTuple, TypeVar, cast
+from typing import Annotated, Final, NamedTuple, cast
 
 import msgspec
 
@@ -25,7 +25,6 @@ HISTORY_NAME: Final = "history.json"
 FILE_BYTES_MAX: Final = 1024 * 1024
 
 _PERIOD: Final = re.compile(r"keys/([0-9a-f]{16})-[0-9a-f]{16}\.json", re.ASCII)
-_Record = TypeVar("_Record", bound=msgspec.Struct)
 
 
 class HistoryRecord(msgspec.Struct, frozen=True):
@@ -166,13 +165,13 @@ def encode_record(record: msgspec.Struct) -> bytes:
     return msgspec.json.encode(record) + b"\n"
 
 
-def decode_record(content: bytes, kind: type[_Record], name: str) -> _Record:
+def decode_record[Record: msgspec.Struct](content: bytes, kind: type[Record], name: str) -> Record:
     """Decode a record that was read from the file ``name``.
 
     Raises:
         CorruptArchive: the file is damaged.
     """
     try:
-        return cast(_Record, _DECODERS[kind].decode(content))
+        return cast(Record, _DECODERS[kind].decode(content))
     except (msgspec.MsgspecError, ValueError) as error:
         raise CorruptArchive(f"cannot decode {name}: {error}") from None

@@ -7,7 +7,7 @@ checks.
 from __future__ import annotations
 
 from collections.abc import Callable, Iterable
-from typing import TypeAlias, cast
+from typing import cast
 
 from zetcd.common.scalars import LeaseID
 from zetcd.core.auth.grants import Grants
@@ -28,9 +28,9 @@ from zetcd.messages.lease import LeaseKeepAliveRequest, LeaseRevokeRequest, Leas
 from zetcd.messages.watch import WatchCreateRequest
 
 #: A function that returns the keys attached to a lease. The result is empty if the lease does not exist.
-KeysOfLease: TypeAlias = Callable[[LeaseID], Iterable[bytes]]
+type KeysOfLease = Callable[[LeaseID], Iterable[bytes]]
 #: A function that checks a request against a user's permissions.
-Check: TypeAlias = Callable[[Grants, Message, KeysOfLease], None]
+type Check = Callable[[Grants, Message, KeysOfLease], None]
 
 
 def allow_all(grants: Grants, request: Message, keys_of_lease: KeysOfLease) -> None:

@@ -9,12 +9,9 @@ password, they share a single check.
 from __future__ import annotations
 
 from collections import deque
-from typing import Final, Generic, TypeVar
+from typing import Final
 
 from zetcd.messages.node import PasswordCheck, PasswordHash
-
-#: The sender type. In practice this is a gateway address, but the queue treats it as opaque.
-S = TypeVar("S")
 
 #: Maximum number of distinct password checks in the queue.
 CHECKS_MAX: Final = 4096
@@ -37,8 +34,8 @@ class _Client:
         self.count = 0
 
 
-class PasswordQueue(Generic[S]):
-    """A queue of password checks and hash requests that are waiting for a worker."""
+class PasswordQueue[S]:
+    """A queue of password checks and hash requests that are waiting for a worker. Their senders, `S`, are opaque."""
 
     def __init__(self) -> None:
         self._checks: dict[_Check, list[tuple[S, PasswordCheck]]] = {}

@@ -4,17 +4,17 @@ from __future__ import annotations
 
 from collections.abc import Callable, Iterator
 from itertools import islice
-from typing import Final, TypeVar
+from typing import Final
 
 from zetcd.messages.auth import Role, User
 
 #: Number of users or roles in one slice.
 SLICE_RECORDS: Final = 1_000
 
-Named = TypeVar("Named", User, Role)
 
-
-def in_slices(read_from: Callable[[str], Iterator[Named]]) -> Iterator[tuple[list[Named], bool]]:
+def in_slices[Named: (User, Role)](
+    read_from: Callable[[str], Iterator[Named]],
+) -> Iterator[tuple[list[Named], bool]]:
     """Yield each slice with a flag that indicates whether more slices follow.
 
     ``read_from`` is called with the name at which each slice starts.

@@ -62,7 +62,7 @@ def read_token(text: str) -> SimpleToken | None:
         signed, mac = packed[:-_MAC_BYTES], packed[-_MAC_BYTES:]
         version, issued_at, auth_revision, nonce = _HEAD.unpack_from(signed)
         user = signed[_HEAD.size :].decode()
-    except (binascii.Error, struct.error, UnicodeDecodeError):
+    except binascii.Error, struct.error, UnicodeDecodeError:
         return None
     # The base64 decoder ignores unknown characters. Without this check, the same token would have many valid encodings.
     is_only_text = urlsafe_b64encode(packed).rstrip(b"=").decode() == text

@@ -28,7 +28,7 @@ def voters_of(reader: BoltReader) -> tuple[EtcdMember, ...]:
     records = reader.bucket(buckets.MEMBERS)
     try:
         members = [msgspec.json.decode(value, type=EtcdMember) for _, value in records]
-    except (msgspec.DecodeError, UnicodeDecodeError):
+    except msgspec.DecodeError, UnicodeDecodeError:
         return ()
     voters = [each for each in members if each.name and each.peer_urls and not each.is_learner]
     return tuple(sorted(voters, key=lambda each: (each.name, each.id)))

@@ -6,12 +6,9 @@ A search takes one lookup per distinct prefix length, regardless of the number o
 from __future__ import annotations
 
 from collections.abc import Mapping
-from typing import Generic, TypeVar
-
-Item = TypeVar("Item")
 
 
-class PrefixMap(Generic[Item]):
+class PrefixMap[Item]:
     """An immutable map from key prefixes to items. Create a new map when the items change.
 
     >>> items = PrefixMap({b"/a/": 1, b"/a/b/": 2, b"/c/": 3})

@@ -11,7 +11,7 @@ from bisect import bisect_right
 from collections.abc import Callable, Iterator
 from heapq import merge
 from itertools import islice
-from typing import Final, TypeAlias
+from typing import Final
 
 import msgspec
 
@@ -35,10 +35,10 @@ _pack: Final = msgspec.msgpack.Encoder().encode
 _unpack: Final = msgspec.msgpack.Decoder(list[bytes]).decode
 
 #: A page of records, stored as the first record plus the remaining records in packed form.
-_Page: TypeAlias = tuple[bytes, bytes]
+type _Page = tuple[bytes, bytes]
 #: A function that starts a new pass over the input. Every pass must yield the same records, in small batches and
 #: without duplicates.
-Source: TypeAlias = Callable[[], Iterator[list[bytes]]]
+type Source = Callable[[], Iterator[list[bytes]]]
 
 
 def inverted(field: bytes) -> bytes:

@@ -7,14 +7,11 @@ from __future__ import annotations
 
 from bisect import bisect_left, bisect_right
 from collections.abc import Iterable, Sequence
-from typing import Generic, TypeAlias, TypeVar
 
 from zetcd.core.mvcc.index_key import TO_END, scan_bounds
 
-Item = TypeVar("Item")
-
 #: A half-open range of index keys. If the end is None, the range has no upper bound.
-Span: TypeAlias = tuple[bytes, bytes | None]
+type Span = tuple[bytes, bytes | None]
 
 
 def prefix_span(prefix: bytes) -> Span:
@@ -38,7 +35,7 @@ def spans_of(ranges: Iterable[tuple[bytes, bytes | None]]) -> list[Span]:
     return spans
 
 
-class SpanMap(Generic[Item]):
+class SpanMap[Item]:
     """An immutable map from spans to items. Create a new map when the items change.
 
     >>> items = SpanMap([((b"a", b"c"), 1), ((b"b", None), 2)])

@@ -7,7 +7,7 @@ v3rpc package.
 
 from __future__ import annotations
 
-from typing import Final, NoReturn, TypeAlias
+from typing import Final, NoReturn
 
 from zetcd.common.scalars import LeaseID
 from zetcd.core.mvcc.interval import IntervalSet
@@ -208,7 +208,7 @@ def _has_two_writes(request: TxnRequest) -> bool:
 
 
 #: The keys written and the ranges deleted by a list of operations.
-_Writes: TypeAlias = tuple[set[bytes], IntervalSet]
+type _Writes = tuple[set[bytes], IntervalSet]
 
 
 def _check_duplicates(operations: tuple[RequestOp, ...]) -> _Writes:

@@ -13,7 +13,7 @@ from __future__ import annotations
 
 import sys
 from collections.abc import Iterator, Sequence
-from typing import Final, TypeAlias
+from typing import Final
 
 from zetcd.common.scalars import Revision
 from zetcd.core.mvcc.backend import ReadTable, ReadTransaction, Table, WriteTransaction
@@ -45,7 +45,7 @@ _COUNT_BATCH_KEYS: Final = 256
 _ENTRY_CREATED: Final = 12
 
 #: A live key and its index entry.
-IndexHit: TypeAlias = tuple[bytes, bytes]
+type IndexHit = tuple[bytes, bytes]
 
 
 class View:

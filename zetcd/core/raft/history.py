@@ -26,7 +26,7 @@ See "Histories" in docs/internals/consensus.md for the rationale and limitations
 
 from __future__ import annotations
 
-from typing import TYPE_CHECKING, Final, TypeVar
+from typing import TYPE_CHECKING, Final
 
 from msgspec.structs import replace
 
@@ -52,7 +52,6 @@ if TYPE_CHECKING:
     from zetcd.core.raft.raft import Raft
     from zetcd.messages.raft import LogIdentity, PeerMessage, StampedMessage
 
-T = TypeVar("T")
 
 #: Message types that are not stamped with a history id, because they follow their own rules or are internal to the
 #: member.
@@ -219,7 +218,7 @@ def greet(r: Raft, peer: NodeID) -> None:
         r.messages.append(greeting_for(r, peer, wants_answer=True))
 
 
-def _remember(table: dict[NodeID, T], sender: NodeID, value: T) -> None:
+def _remember[T](table: dict[NodeID, T], sender: NodeID, value: T) -> None:
     table[sender] = value
     if len(table) > _SENDERS_MAX:
         del table[next(iter(table))]

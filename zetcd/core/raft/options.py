@@ -4,7 +4,7 @@ from __future__ import annotations
 
 from collections.abc import Callable
 from dataclasses import dataclass, field
-from typing import Protocol, TypeAlias
+from typing import Protocol
 
 from zetcd.common.scalars import Index, NodeID, Term, Ticks
 from zetcd.messages.raft import (
@@ -19,7 +19,7 @@ from zetcd.messages.storage import ApplyState, TermRun, WalState
 
 #: A callback that receives a trace line whenever the role, leader, membership or snapshot changes. It is never called
 #: for individual messages.
-Trace: TypeAlias = Callable[[str], None]
+type Trace = Callable[[str], None]
 
 
 class RandomSource(Protocol):

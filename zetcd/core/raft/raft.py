@@ -7,7 +7,7 @@ outboxes.
 
 from __future__ import annotations
 
-from typing import TYPE_CHECKING, Final, TypeVar, cast
+from typing import TYPE_CHECKING, Final, cast
 
 from zetcd.core.raft import (
     election,
@@ -72,7 +72,6 @@ if TYPE_CHECKING:
 
     Handler = Callable[["Raft", PeerMessage], None]
 
-M = TypeVar("M", bound=PeerMessage)
 
 #: This alias is an optimization. Compiled code can use a constant directly, but has to look up an enum member on every
 #: access.
@@ -422,7 +421,9 @@ def tick(r: Raft) -> None:
 # --- dispatch -----------------------------------------------------------------------------------
 
 
-def _handler_entry(kind: type[M], handler: Callable[[Raft, M], None]) -> tuple[type, Handler]:
+def _handler_entry[M: PeerMessage](
+    kind: type[M], handler: Callable[[Raft, M], None]
+) -> tuple[type, Handler]:
     """Build an entry for `HANDLERS`. This is the only place where a handler's message type is cast."""
     return kind, cast("Handler", handler)
 

@@ -6,7 +6,7 @@ in any number of inputs, then call `ready` once and perform the actions that it 
 
 from __future__ import annotations
 
-from typing import TYPE_CHECKING, TypeVar
+from typing import TYPE_CHECKING
 
 from zetcd.core.raft import (
     applying,
@@ -49,8 +49,6 @@ if TYPE_CHECKING:
         SnapshotMetadata,
     )
     from zetcd.messages.storage import ApplyState, LogReadResp
-
-T = TypeVar("T")
 
 
 class RawNode:
@@ -474,7 +472,7 @@ class RawNode:
         self._raft.check()
 
 
-def _drain(outbox: list[T]) -> tuple[T, ...]:
+def _drain[T](outbox: list[T]) -> tuple[T, ...]:
     """Remove and return all items in ``outbox``."""
     taken = tuple(outbox)
     outbox.clear()

@@ -10,7 +10,7 @@ import struct
 from collections.abc import Iterator, Sequence
 from enum import IntEnum
 from itertools import pairwise
-from typing import Final, NamedTuple, TypeAlias
+from typing import Final, NamedTuple
 
 from zetcd.common.scalars import Index, Term
 from zetcd.errors import InvariantViolation, WalCorruption
@@ -103,7 +103,7 @@ class LogIdRecord(NamedTuple):
     log_identity: LogIdentity
 
 
-Record: TypeAlias = EntriesRecord | HardStateRecord | CheckpointRecord | TrailerRecord | LogIdRecord
+Record = EntriesRecord | HardStateRecord | CheckpointRecord | TrailerRecord | LogIdRecord
 
 
 def _frame(kind: RecordType, body: bytes) -> bytes:

@@ -9,9 +9,7 @@ separately.
 from __future__ import annotations
 
 from bisect import bisect_right, insort
-from typing import Final, Generic, TypeVar
-
-T = TypeVar("T")
+from typing import Final
 
 #: Maximum number of ranges per block. The list is tuned for 10,000 ranges, and this is roughly the square root of that
 #: number.
@@ -28,7 +26,7 @@ def prefix_end(prefix: bytes) -> bytes:
     return stripped[:-1] + bytes((stripped[-1] + 1,)) if stripped else b"\0"
 
 
-class _Block(Generic[T]):
+class _Block[T]:
     """A block of consecutive ranges. ``entries`` is sorted, and ``end_max`` is the largest end key in it."""
 
     __slots__ = ("end_max", "entries")
@@ -38,7 +36,7 @@ class _Block(Generic[T]):
         self.end_max = max(entry[1] for entry in entries)
 
 
-class IntervalList(Generic[T]):
+class IntervalList[T]:
     """A map from distinct, non-empty ranges [start, end) to values.
 
     Invariants
@@ -117,5 +115,5 @@ class IntervalList(Generic[T]):
         self._starts[at : at + 1] = [half.entries[0][0] for half in halves]
 
 
-def _order(entry: tuple[bytes, bytes, T]) -> tuple[bytes, bytes]:
+def _order[T](entry: tuple[bytes, bytes, T]) -> tuple[bytes, bytes]:
     return entry[0], entry[1]

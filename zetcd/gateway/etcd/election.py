@@ -122,7 +122,7 @@ def _first_put(prefix: bytes, revision: int) -> Generator[Step, Outcome, tuple[K
 
 def _observe_one(
     responses: ResponseEncoder, header: ResponseHeader, kv: KeyValue
-) -> Generator[Step, Outcome, None]:
+) -> Generator[Step, Outcome]:
     """Stream a leader's value updates until its key is deleted."""
     revision = max(header.revision, kv.mod_revision) + 1
     while True:

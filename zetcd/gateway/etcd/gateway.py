@@ -386,7 +386,7 @@ class EtcdGateway(ProtocolGateway):
                 if unary is None
                 else can_bypass_writes(unary.read(call.message))
             )
-        except (DecodeError, ZetcdError):
+        except DecodeError, ZetcdError:
             return True
 
     def _class_max(self) -> int:

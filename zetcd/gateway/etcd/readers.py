@@ -10,7 +10,7 @@ from base64 import b64decode
 from collections.abc import Callable, Iterable, Mapping
 from enum import IntEnum
 from functools import cache, partial
-from typing import Final, TypeVar, cast
+from typing import Final, cast
 
 from google.protobuf.descriptor import Descriptor
 from google.protobuf.message import Message as ProtoMessage
@@ -27,12 +27,11 @@ from zetcd.messages.base import Message
 from zetcd.messages.cluster import DowngradeAction, DowngradeRequest, HealthRequest
 from zetcd.messages.kv import DeleteRangeRequest, PutRequest, RangeRequest, TxnRequest
 
-P = TypeVar("P", bound=ProtoMessage)
 #: A function that parses a serialized request. It may raise `DecodeError` or `ZetcdError`.
 Read = Callable[[bytes], Message]
 
 
-def reader(kind: type[P], translate: Callable[[P], Message]) -> Read:
+def reader[P: ProtoMessage](kind: type[P], translate: Callable[[P], Message]) -> Read:
     """Return a function that parses a protobuf message of type ``kind`` into a zetcd request."""
     parse = kind.FromString
     return lambda data: translate(parse(data))

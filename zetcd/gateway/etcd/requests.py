@@ -6,7 +6,7 @@ operations and enum values that etcd does not define.
 
 from __future__ import annotations
 
-from typing import Final, TypeVar
+from typing import Final
 
 from zetcd.errors import EmptyKey, InvalidArgument, InvalidSortOption, KeyNotFound, TooManyOps
 from zetcd.gateway.etcd.proto import rpc_pb2 as pb
@@ -41,10 +41,8 @@ _SERIALIZABLE: Final = b"\x38\x01"
 #: The varint continuation bit. Values below this are encoded in a single byte.
 _MORE: Final = 0x80
 
-E = TypeVar("E")
 
-
-def enum_member(members: dict[int, E], field: str, value: int) -> E:
+def enum_member[E](members: dict[int, E], field: str, value: int) -> E:
     """Look up an enum member by value. If there is none, raise `InvalidArgument` for ``field``."""
     member = members.get(value)
     if member is None:

@@ -8,7 +8,7 @@ value consists of the header alone.
 from __future__ import annotations
 
 from collections.abc import Callable
-from typing import Final, TypeVar, cast
+from typing import Final, cast
 
 from msgspec.structs import replace
 
@@ -65,10 +65,11 @@ def key_value(kv: KeyValue) -> kv_pb2.KeyValue:
 
 
 _Encoder = Callable[[Message], bytes]
-M = TypeVar("M", bound=Message)
 
 
-def _encoder(kind: type[M], encode: Callable[[M], bytes]) -> tuple[type[Message], _Encoder]:
+def _encoder[M: Message](
+    kind: type[M], encode: Callable[[M], bytes]
+) -> tuple[type[Message], _Encoder]:
     """Pair a response type with its encoder, so that the type checker sees that the two match."""
     return kind, cast(_Encoder, encode)
 

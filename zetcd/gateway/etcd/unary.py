@@ -8,7 +8,7 @@ from __future__ import annotations
 
 from collections.abc import Callable, Mapping
 from dataclasses import dataclass
-from typing import Final, TypeVar
+from typing import Final
 
 from google.protobuf.message import Message as ProtoMessage
 
@@ -29,8 +29,6 @@ from zetcd.gateway.top.traffic import TrafficSampler
 from zetcd.messages.base import Message
 from zetcd.messages.cluster import HashKVRequest, StatusRequest
 from zetcd.messages.kv import DeleteRangeRequest, PutRequest, RangeRequest, RangeResponse
-
-P = TypeVar("P", bound=ProtoMessage)
 
 
 @dataclass(frozen=True, slots=True)
@@ -121,7 +119,7 @@ def unary_methods(
 Starter = Callable[[bytes, ResponseEncoder], Callable[[RecipeContext], Steps]]
 
 
-def _starter(
+def _starter[P: ProtoMessage](
     kind: type[P], recipe: Callable[[P, ResponseEncoder, RecipeContext], Steps]
 ) -> Starter:
     parse = kind.FromString

@@ -12,7 +12,7 @@ from __future__ import annotations
 
 import struct
 from collections.abc import Iterator, Sequence
-from typing import Final, Generic, TypeVar, cast, get_args
+from typing import Final, cast, get_args
 
 import msgpack  # type: ignore[import-untyped]
 import msgspec
@@ -47,8 +47,6 @@ _SHORT_ARRAY_MARK: Final = 0x90
 _WITH_LISTS: Final = (RangeResponse, TxnResponse, LeaseLeasesResponse, LeaseTimeToLiveResponse)
 _EMPTY: Final = msgspec.Raw(b"\x90")
 
-T = TypeVar("T")
-
 
 class ResponseSize:
     """Tracks the total size of the lists in a response."""
@@ -74,7 +72,7 @@ class ResponseSize:
             )
 
 
-class LongList(Generic[T]):
+class LongList[T]:
     """Collects list items as objects, and switches to encoding them once the response becomes large."""
 
     def __init__(self, size: ResponseSize) -> None:

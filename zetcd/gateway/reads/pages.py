@@ -6,7 +6,7 @@ page starts.
 
 from __future__ import annotations
 
-from typing import Final, TypeAlias
+from typing import Final
 
 from zetcd.core.mvcc.budget import Meter
 from zetcd.core.mvcc.index_key import LONG_BYTES
@@ -35,7 +35,7 @@ _SEPARATOR_BYTES_MAX: Final = 8
 _CONTAINS_BYTES_MAX: Final = 1_024
 
 #: The (start, end) ranges that the caller may read, in ascending order. An end of None means no upper bound.
-Readable: TypeAlias = list[tuple[bytes, bytes | None]]
+type Readable = list[tuple[bytes, bytes | None]]
 
 
 class Page:

@@ -20,7 +20,7 @@ from zetcd.core.apply.alarms import load_alarms
 from zetcd.core.apply.auth_tables import AuthTables
 from zetcd.core.apply.tables import load_lease
 from zetcd.core.auth.ranges import FROM_KEY, Ranges
-from zetcd.core.auth.slices import Named, in_slices
+from zetcd.core.auth.slices import in_slices
 from zetcd.core.lease import Lease
 from zetcd.core.mvcc.backend import Table
 from zetcd.core.mvcc.budget import Meter
@@ -38,7 +38,14 @@ from zetcd.gateway.pending import Pending
 from zetcd.gateway.reads.long_lists import LongList, ResponseSize
 from zetcd.gateway.reads.pages import COUNT_MAX, ITEMS_DEFAULT, PAGE_WORK_MAX, Page, Readable
 from zetcd.gateway.reads.turn import ReadIteration, Slice, Slices
-from zetcd.messages.auth import RoleListRequest, RoleListResponse, UserListRequest, UserListResponse
+from zetcd.messages.auth import (
+    Role,
+    RoleListRequest,
+    RoleListResponse,
+    User,
+    UserListRequest,
+    UserListResponse,
+)
 from zetcd.messages.base import Message
 from zetcd.messages.browse import (
     HistoryRequest,
@@ -207,7 +214,9 @@ def read_auth_info(iteration: ReadIteration, query: user_answers.AuthQuery) -> S
     yield Slice(STEP_RECORDS // 10, response, is_last=True)
 
 
-def _collect_names(read_from: Callable[[str], Iterator[Named]], names: list[str]) -> Slices:
+def _collect_names[Named: (User, Role)](
+    read_from: Callable[[str], Iterator[Named]], names: list[str]
+) -> Slices:
     for found, has_more in in_slices(read_from):
         names += [each.name for each in found]
         if has_more:

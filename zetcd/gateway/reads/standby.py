@@ -9,7 +9,7 @@ from typing import Final
 from zetcd.core.apply.auth_tables import AuthTables
 from zetcd.core.apply.standby_record import load_record
 from zetcd.core.apply.tables import load_lease
-from zetcd.core.auth.slices import Named, in_slices
+from zetcd.core.auth.slices import in_slices
 from zetcd.errors import InvalidArgument
 from zetcd.gateway.reads.records import STEP_RECORDS
 from zetcd.gateway.reads.turn import ReadIteration, Slice, Slices
@@ -97,7 +97,9 @@ def list_users(iteration: ReadIteration) -> Slices:
     yield Slice(STEP_RECORDS, UsersResponse(iteration.header(), encode(found)), is_last=True)
 
 
-def _collect(read_from: Callable[[str], Iterator[Named]], records: list[Named]) -> Slices:
+def _collect[Named: (User, Role)](
+    read_from: Callable[[str], Iterator[Named]], records: list[Named]
+) -> Slices:
     for found, has_more in in_slices(read_from):
         records += found
         if has_more:

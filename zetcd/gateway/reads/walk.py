@@ -13,7 +13,7 @@ from __future__ import annotations
 
 from collections import deque
 from collections.abc import Callable
-from typing import Final, TypeAlias
+from typing import Final
 
 from zetcd.core.auth.ranges import FROM_KEY, Ranges
 from zetcd.core.mvcc.budget import Meter
@@ -43,7 +43,7 @@ _ESTIMATED_KEYS: Final = 2_048
 #: A callback that processes a batch of (key, index entry) pairs. The second argument is true if the batch starts with
 #: the key on which the previous batch ended. The callback returns the number of entries it accepted and the amount of
 #: work it did. Accepting no entries ends the page.
-Visitor: TypeAlias = Callable[[list[IndexHit], bool], tuple[int, int]]
+type Visitor = Callable[[list[IndexHit], bool], tuple[int, int]]
 
 
 class IndexScan:

@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 from collections.abc import Callable
-from typing import Final, TypeVar, cast
+from typing import Final, cast
 
 from zetcd.api.calls import Route, kinds_with
 from zetcd.errors import (
@@ -69,10 +69,11 @@ class _Barrier(Message, frozen=True):
 
 _NEED_APPLY: Final = kinds_with(Route.MEMBER_TABLE, Route.LOGIN) | {_Barrier, Confirmation}
 _Handler = Callable[[Message, float], None]
-M = TypeVar("M", bound=Message)
 
 
-def _on(kind: type[M], handler: Callable[[M, float], None]) -> tuple[type[Message], _Handler]:
+def _on[M: Message](
+    kind: type[M], handler: Callable[[M, float], None]
+) -> tuple[type[Message], _Handler]:
     """Pair a message type with its handler, so that the type checker sees that the two match."""
     return kind, cast(_Handler, handler)
 

@@ -109,7 +109,7 @@ def discard(socket: asyncio.Transport) -> None:
 def _queued_bytes(socket: asyncio.Transport, request: int) -> int:
     try:
         queued = fcntl.ioctl(socket.get_extra_info("socket").fileno(), request, bytes(4))
-    except (AttributeError, OSError, ValueError):
+    except AttributeError, OSError, ValueError:
         # The socket has just been closed, or the kernel does not report its queue.
         queued = b""
     return socket.get_write_buffer_size() + int.from_bytes(queued, sys.byteorder)

@@ -13,7 +13,7 @@ import ssl
 from collections import deque
 from collections.abc import Callable, Sequence
 from functools import partial
-from typing import Final, Generic, Protocol, TypeVar
+from typing import Final, Protocol
 
 from zetcd.common.defects import Defects
 from zetcd.common.name_lookup import format_address
@@ -39,19 +39,17 @@ TakeOver = Callable[[asyncio.Transport, bytes], None]
 
 
 #: The event type that a transport produces.
-E = TypeVar("E")
 #: The contravariant event type, for interfaces that only consume events.
-E_contra = TypeVar("E_contra", contravariant=True)
 
 
-class Application(Protocol[E_contra]):
+class Application[E](Protocol):
     """The interface that an application implements in order to serve calls."""
 
-    def handle(self, events: Sequence[E_contra], now: float) -> None:
+    def handle(self, events: Sequence[E], now: float) -> None:
         """Handle the events from one event loop iteration. Responses may be passed to the transport now or later."""
 
 
-class SocketTransport(Protocol[E]):
+class SocketTransport[E](Protocol):
     """The protocol layer between the sockets and the application; see `zetcd.gateway.transport.grpc.Transport`."""
 
     #: Total bytes received and sent across all connections.
@@ -114,7 +112,7 @@ class SocketTransport(Protocol[E]):
         ...
 
 
-class SocketServer(Generic[E]):
+class SocketServer[E]:
     """Manages a transport's listeners and sockets on an event loop.
 
     An exception raised while accepting or reading from a connection closes only that connection (see `defects`). Any
@@ -362,7 +360,7 @@ class SocketServer(Generic[E]):
             self._is_idle.set()
 
 
-class SocketConnection(asyncio.Protocol, Generic[E]):
+class SocketConnection[E](asyncio.Protocol):
     """The asyncio protocol for a single socket."""
 
     __slots__ = ("_server", "_unread", "full", "number", "socket")

@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 from collections.abc import Iterator, Sequence
-from typing import Final, TypeVar
+from typing import Final
 
 import msgspec
 
@@ -21,8 +21,6 @@ from zetcd.health.verdict import Step
 from zetcd.messages.limits import Limit
 from zetcd.messages.request_text import printable
 from zetcd.messages.top import Flow, MemberTraffic, StorePressure, Usage
-
-K = TypeVar("K", bound=str | bytes)
 
 #: Maximum number of rows in a table, excluding the final row that aggregates the rest.
 ROWS_MAX: Final = 10
@@ -150,7 +148,7 @@ def _by_prefix(flows: Sequence[Flow]) -> dict[bytes | None, Usage]:
     return dict(table.items())
 
 
-def _top_rows(table: dict[K | None, Usage]) -> list[tuple[K | None, Usage]]:
+def _top_rows[K: str | bytes](table: dict[K | None, Usage]) -> list[tuple[K | None, Usage]]:
     """Return the rows with the highest load or the most writes, followed by a row that aggregates the rest."""
     named = [row for row in table.items() if row[0] is not None]
     named.sort(key=lambda row: (-load_of(row[1]), row[0]))

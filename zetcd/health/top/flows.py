@@ -8,11 +8,10 @@ from __future__ import annotations
 import re
 from collections.abc import Iterable
 from heapq import nlargest
-from typing import Final, TypeVar
+from typing import Final
 
 from zetcd.messages.top import Flow, Usage
 
-K = TypeVar("K")
 #: The user, address and prefix that identify a `Flow`.
 Source = tuple[str | None, str | None, bytes]
 
@@ -68,13 +67,13 @@ def add_usage(one: Usage, other: Usage) -> Usage:
     )
 
 
-def add(table: dict[K, Usage], key: K, usage: Usage) -> None:
+def add[K](table: dict[K, Usage], key: K, usage: Usage) -> None:
     """Add ``usage`` to the table row for ``key``."""
     known = table.get(key)
     table[key] = usage if known is None else add_usage(known, usage)
 
 
-def sum_by_key(rows: Iterable[tuple[K, Usage]]) -> dict[K, Usage]:
+def sum_by_key[K](rows: Iterable[tuple[K, Usage]]) -> dict[K, Usage]:
     """Return the total usage for each key."""
     table: dict[K, Usage] = {}
     for key, usage in rows:
@@ -87,7 +86,7 @@ def total_of(flows: Iterable[Flow]) -> Usage:
     return sum_by_key((0, each.usage) for each in flows).get(0, Usage())
 
 
-def top_writers(table: dict[K, Usage], count: int) -> list[K]:
+def top_writers[K](table: dict[K, Usage], count: int) -> list[K]:
     """Return up to ``count`` keys that have writes, those with the most first."""
     writers = [key for key, usage in table.items() if usage.writes]
     return nlargest(count, writers, key=lambda each: table[each].writes)

@@ -58,7 +58,7 @@ def _store(member: MemberHealth) -> str:
 def table(rows: Sequence[Sequence[str]]) -> list[str]:
     """Format rows as lines of text with aligned columns."""
     widths = [max(map(len, cells)) for cells in zip(*rows, strict=True)]
-    return ["  ".join(map(str.ljust, row, widths)).rstrip() for row in rows]
+    return ["  ".join(map(str.ljust, row, widths, strict=False)).rstrip() for row in rows]
 
 
 def _finding_lines(finding: Finding) -> Iterator[str]:

@@ -145,7 +145,7 @@ def _main(directory: str) -> int:
     try:
         with closing(open_store(Path(directory))) as store:
             findings = _scrub(store)
-    except (ConfigError, MissingEncryptionKey):
+    except ConfigError, MissingEncryptionKey:
         # These errors do not indicate damage, and the caller will get the same error when it opens the store.
         findings = []
     except Exception as error:  # noqa: BLE001 - damaged bytes can make a decoder raise anything

@@ -168,7 +168,7 @@ def _error_of(ended: Json) -> str:
             entry = json.loads(line)
             if entry["level"] in ("error", "critical"):
                 errors.append(entry)
-        except (ValueError, TypeError, KeyError):
+        except ValueError, TypeError, KeyError:
             # The kubelet may truncate the log in the middle of a JSON line.
             plain += [] if line.endswith("}") else [line]
     found = _join_lines(plain) or _cause_of(errors)

@@ -49,7 +49,7 @@ def read_summary(wal_dir: Path) -> ArchiveSummary | None:
     try:
         (wal_dir / HOLD_NAME).stat()
         return _SUMMARY_DECODER.decode((wal_dir / SUMMARY_NAME).read_bytes())
-    except (OSError, ValueError, msgspec.MsgspecError):
+    except OSError, ValueError, msgspec.MsgspecError:
         return None
 
 

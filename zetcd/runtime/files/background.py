@@ -14,15 +14,13 @@ from concurrent.futures import Future, ThreadPoolExecutor, wait
 from contextlib import contextmanager
 from functools import partial
 from queue import Queue, SimpleQueue
-from typing import Final, Generic, TypeVar
+from typing import Final
 
 import structlog
 
 from zetcd.common.threads import NoThread, keep_running, start_thread
 from zetcd.runtime.processes.crash_log import report_crash
 from zetcd.runtime.processes.shortage import log_shortage
-
-T = TypeVar("T")
 
 #: How often certificates and keys are checked for changes.
 POLL_SECONDS: Final = 0.5
@@ -57,7 +55,7 @@ def _run_jobs(inbox: SimpleQueue[_Job]) -> None:
         announce()
 
 
-def in_background(function: Callable[[], T]) -> Future[T]:
+def in_background[T](function: Callable[[], T]) -> Future[T]:
     """Call ``function`` in a thread of its own, and return a future for its result or exception.
 
     If no lasting thread is idle and no new one can start, the future fails with `NoThread`.
@@ -85,7 +83,7 @@ def in_background(function: Callable[[], T]) -> Future[T]:
 class TaskRunner:
     """Runs tasks in threads, and creates everything that they wait on, so that the simulator can schedule them."""
 
-    def start(self, function: Callable[[], T]) -> Future[T]:
+    def start[T](self, function: Callable[[], T]) -> Future[T]:
         return in_background(function)
 
     def event(self) -> threading.Event:
@@ -125,7 +123,7 @@ def poll_in_background(check: Callable[[], None]) -> None:
     start_thread(partial(keep_running, run))
 
 
-class LatestResult(Generic[T]):
+class LatestResult[T]:
     """Wraps a function that accesses files, falling back to its previous result while the disk is stalled.
 
     Only one call is in progress at a time, so each disk stall causes just one brief delay for the caller.

@@ -307,7 +307,7 @@ class CheckpointFiles:
         file = self.open_for_reading(name)
         try:
             return Verification(file, read_info(file, name, self.cluster_id), self.slice_bytes)
-        except (CorruptCheckpoint, ReadFailed):
+        except CorruptCheckpoint, ReadFailed:
             file.close()
             raise
 

@@ -59,7 +59,7 @@ def set_log_aside(files: FileSystem, directory: str, target: str) -> None:
     files.make_directory(directory)
     try:
         log_id, state = read_history_file(files, directory)
-    except (WalCorruption, ReadFailed):
+    except WalCorruption, ReadFailed:
         log_id, state = 0, HistoryState()
     write_history_state(files, directory, log_id, replace(state, counts_since=0, is_outdated=True))
     prepared = [name for name in files.list_names(directory) if name == PREPARED_NAME]

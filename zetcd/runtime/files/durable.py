@@ -14,9 +14,7 @@ import os
 import sys
 from collections.abc import Callable
 from pathlib import Path
-from typing import Final, Protocol, TypeVar
-
-T = TypeVar("T")
+from typing import Final, Protocol
 
 #: The permissions for data directories and files. Only the owner has access.
 DIRECTORY_MODE: Final = 0o700
@@ -159,7 +157,7 @@ class OSFile:
         self._path = path
         self._descriptor = descriptor
 
-    def _call(self, function: Callable[..., T], *arguments: object) -> T:
+    def _call[T](self, function: Callable[..., T], *arguments: object) -> T:
         """Make a system call on the descriptor, and add the file's path to its error."""
         try:
             return function(self._descriptor, *arguments)
@@ -260,7 +258,7 @@ class OSFile:
 class OSFileSystem:
     """The `FileSystem` implementation that uses real system calls."""
 
-    def _with_descriptor(self, call: Callable[[], T]) -> T:
+    def _with_descriptor[T](self, call: Callable[[], T]) -> T:
         """Make a call that needs a new descriptor, and has no effect without one."""
         return call()
 

@@ -11,7 +11,7 @@ import shlex
 from collections.abc import Callable
 from functools import partial
 from pathlib import Path
-from typing import Final, TypeVar
+from typing import Final
 
 from zetcd.common.presence import exists, is_dir
 from zetcd.config import Config
@@ -37,8 +37,6 @@ IMPORTED: Final = "zetcd"
 _MARKER: Final = "zetcd.wal"
 #: The file in `IMPORTED` that records the last log index that etcd's store had applied at the time of the import.
 _IMPORTED_INDEX: Final = "etcd-index"
-
-_Found = TypeVar("_Found")
 
 
 def block_etcd(data_dir: Path, wal_dir: Path) -> None:
@@ -153,7 +151,7 @@ def _disagreement(config: Config, voters: tuple[EtcdMember, ...]) -> str:
     )
 
 
-def _from_store(data_dir: Path, query: Callable[[BoltReader], _Found]) -> _Found | None:
+def _from_store[Found](data_dir: Path, query: Callable[[BoltReader], Found]) -> Found | None:
     """Run a query on etcd's store.
 
     If the store is missing or unreadable, return None and leave it to the import to report the error.
@@ -163,7 +161,7 @@ def _from_store(data_dir: Path, query: Callable[[BoltReader], _Found]) -> _Found
         with store.open("rb") as file:
             read = partial(os.pread, file.fileno())
             return query(BoltReader(read, store.stat().st_size))
-    except (OSError, CorruptSnapshot):
+    except OSError, CorruptSnapshot:
         return None
 
 

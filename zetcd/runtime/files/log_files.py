@@ -6,14 +6,12 @@ import time
 from collections.abc import Callable
 from pathlib import Path
 from threading import Event
-from typing import Final, Protocol, TypeVar
+from typing import Final, Protocol
 
 from zetcd.runtime.files import spare_segment
 from zetcd.runtime.files.durable import FileSystem, OSFileSystem
 from zetcd.runtime.files.gradual_removal import GradualFileSystem
 from zetcd.runtime.processes.shortage import NO_DESCRIPTOR, log_shortage
-
-T = TypeVar("T")
 
 #: The log and repairs wait up to ten seconds for a descriptor.
 _OPEN_ATTEMPTS: Final = 200
@@ -41,7 +39,7 @@ class LogFiles(FileSystem, Protocol):
 class PatientFileSystem(OSFileSystem):
     """Waits for a descriptor as for a slow disk, because an error would stop the member. No sync is repeated."""
 
-    def _with_descriptor(self, call: Callable[[], T]) -> T:
+    def _with_descriptor[T](self, call: Callable[[], T]) -> T:
         for _ in range(_OPEN_ATTEMPTS):
             try:
                 return call()
@@ -65,7 +63,7 @@ class OSLogFiles(PatientFileSystem, GradualFileSystem):
     def size_of(self, path: str) -> int | None:
         try:
             return Path(path).stat().st_size
-        except (FileNotFoundError, NotADirectoryError):
+        except FileNotFoundError, NotADirectoryError:
             return None
 
     def discard(self, path: str) -> None:

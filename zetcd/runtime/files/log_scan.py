@@ -9,7 +9,7 @@ from __future__ import annotations
 from collections.abc import Generator, Iterator
 from contextlib import ExitStack, closing, suppress
 from dataclasses import dataclass, field
-from typing import Final, NamedTuple, TypeAlias
+from typing import Final, NamedTuple
 
 from zetcd.common.scalars import NodeID
 from zetcd.core.wal.batch import Batch, BatchFlag, Cursor, Stop, next_batch, start_of
@@ -74,7 +74,7 @@ class Gap(NamedTuple):
     reason: str
 
 
-ScanEvent: TypeAlias = SegmentBegin | BatchFound | SegmentEnd | Gap
+ScanEvent = SegmentBegin | BatchFound | SegmentEnd | Gap
 
 
 def segment_names(filesystem: FileSystem, directory: str) -> list[str]:
@@ -108,9 +108,7 @@ def read_padded(file: ReadableFile, size: int, offset: int) -> bytes:
     return file.pread(size, offset).ljust(size, b"\0")
 
 
-def verify_segment(
-    filesystem: FileSystem, directory: str, name: str, end: int
-) -> Generator[None, None, None]:
+def verify_segment(filesystem: FileSystem, directory: str, name: str, end: int) -> Generator[None]:
     """Verify the batches that a running member has written up to offset ``end``, yielding before each read.
 
     Raises:

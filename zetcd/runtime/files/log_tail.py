@@ -143,7 +143,7 @@ class LogTailer:
         """
         try:
             return self._reader.read(self.index, low, high, bytes_max)
-        except (WalCorruption, OSError):
+        except WalCorruption, OSError:
             # Close the file so that this reader notices if a repair deletes the segment.
             self._reader.close()
             raise

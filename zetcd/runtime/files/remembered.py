@@ -4,7 +4,7 @@ from __future__ import annotations
 
 from contextlib import closing
 from pathlib import Path
-from typing import Final, Generic, TypeVar
+from typing import Final
 
 import msgspec
 import structlog
@@ -12,21 +12,19 @@ import structlog
 from zetcd.runtime.files.background import in_background
 from zetcd.runtime.files.durable import OSFileSystem
 
-T = TypeVar("T")
-
 #: How long to wait before retrying a failed write.
 _RETRY_SECONDS: Final = 60.0
 
 
-def read_persisted(path: Path, decoder: msgspec.json.Decoder[T]) -> T:
+def read_persisted[T](path: Path, decoder: msgspec.json.Decoder[T]) -> T:
     """Read a value from a JSON file. A missing or damaged file is treated as an empty JSON object."""
     try:
         return decoder.decode(path.read_bytes())
-    except (OSError, ValueError, msgspec.MsgspecError):
+    except OSError, ValueError, msgspec.MsgspecError:
         return decoder.decode(b"{}")
 
 
-class PersistedValue(Generic[T]):
+class PersistedValue[T]:
     """An immutable value that is persisted in a file. Only one thread at a time accesses the file."""
 
     def __init__(self, path: Path, decoder: msgspec.json.Decoder[T]) -> None:

@@ -258,7 +258,7 @@ def _read(path: Path) -> Stamp | None:
             stamp = msgspec.json.decode(file.read(_STAMP_BYTES_MAX), type=Stamp)
     except FileNotFoundError:
         return None
-    except (OSError, msgspec.DecodeError, UnicodeDecodeError):
+    except OSError, msgspec.DecodeError, UnicodeDecodeError:
         return _DAMAGED
     return (
         stamp.with_checksum() if stamp.checksum in (0, stamp.with_checksum().checksum) else _DAMAGED

@@ -50,7 +50,7 @@ class SyncedEnd:
         try:
             with closing(self._filesystem.open(self.path, is_read_only=True)) as file:
                 offset, mixed = _RECORD.unpack(file.pread(_RECORD.size, 0))
-        except (FileNotFoundError, struct.error):
+        except FileNotFoundError, struct.error:
             return 0
         except ReadFailed:
             # Remove the unreadable file, because a partial write to the bad page would also fail.

@@ -102,5 +102,5 @@ class FreeSet:
         try:
             for number in memoryview(numbers).cast("Q"):
                 counts[number] += change
-        except (IndexError, ValueError):
+        except IndexError, ValueError:
             raise damage("the free list names a page too often, or one beyond the file") from None

@@ -114,7 +114,7 @@ class StoreDirectories(NamedTuple):
     def _current_binding(self) -> _Binding:
         try:
             fork_index = read_history(OSFileSystem(), str(self.wal_dir)).fork_index
-        except (WalCorruption, ReadFailed):
+        except WalCorruption, ReadFailed:
             fork_index = 0
         return _Binding(lmdb_trust.identity(self.disk), lmdb_trust.mount_of(self.disk), fork_index)
 
@@ -123,7 +123,7 @@ class StoreDirectories(NamedTuple):
             return msgspec.json.decode(
                 (self.memory_dir / _BINDING_NAME).read_bytes(), type=_Binding
             )
-        except (OSError, msgspec.DecodeError):
+        except OSError, msgspec.DecodeError:
             return None
 
     # --- moving the store (only while it has no writer) ---------------------------------------------

@@ -92,7 +92,7 @@ def _boot_id() -> str:
     """
     try:
         return Path(_BOOT_ID_FILE).read_text(encoding="ascii").strip()
-    except (FileNotFoundError, PermissionError):
+    except FileNotFoundError, PermissionError:
         return _START_ID
 
 
@@ -130,7 +130,7 @@ def memory_dir_of(directory: Path) -> Path | None:
     found = Path(unquote(name))
     try:
         return found if found.lstat().st_uid == (directory / _MARKER).stat().st_uid else None
-    except (OSError, ValueError):
+    except OSError, ValueError:
         return None
 
 
@@ -342,7 +342,7 @@ def _file_system(path: Path) -> str:
     try:
         found = sorted(Path("/sys/fs").glob(f"*/{link.resolve(strict=True).name}"))
         return f"{found[0].parent.name}-{found[0].stat().st_ino}" if found else ""
-    except (FileNotFoundError, NotADirectoryError, PermissionError):
+    except FileNotFoundError, NotADirectoryError, PermissionError:
         # The file system has no block device, or a container hides that part of sysfs.
         return ""
 

@@ -52,5 +52,5 @@ def activity_of(pid: int) -> Activity | None:
         fields = stat_fields(f"{pid}/task/{pid}")
         ticks = int(fields[_USER_TICKS]) + int(fields[_SYSTEM_TICKS])
         return Activity(fields[0], ticks / _TICKS_PER_SECOND, int(fields[_MAJOR_FAULTS]))
-    except (OSError, IndexError):
+    except OSError, IndexError:
         return None

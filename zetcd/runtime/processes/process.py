@@ -147,7 +147,7 @@ def process_age_seconds() -> float:
     """
     try:
         started = int(stat_fields()[_START_FIELD]) / os.sysconf("SC_CLK_TCK")
-    except (OSError, ValueError, IndexError):
+    except OSError, ValueError, IndexError:
         return 0.0
     return max(0.0, time.clock_gettime(time.CLOCK_BOOTTIME) - started)
 

@@ -5,12 +5,10 @@ from __future__ import annotations
 import os
 from collections.abc import Callable, Sequence
 from pathlib import Path
-from typing import Final, TypeVar
+from typing import Final
 
 from zetcd.common.threads import NoThread
 from zetcd.runtime.files.background import in_background
-
-T = TypeVar("T")
 
 #: The maximum number of workers, unless a higher number is configured explicitly.
 _WORKERS_MAX: Final = 8
@@ -49,7 +47,7 @@ class Workers:
         """Run up to ``count`` jobs at a time."""
         self.count = count
 
-    def run(self, jobs: Sequence[Callable[[], T]]) -> list[T]:
+    def run[T](self, jobs: Sequence[Callable[[], T]]) -> list[T]:
         """Run the jobs and return their results in the same order. The caller runs any job that gets no thread."""
         results: list[T] = []
         for start in range(0, len(jobs), self.count):

@@ -2,13 +2,13 @@
 
 from __future__ import annotations
 
-from typing import Final, TypeAlias
+from typing import Final
 
 import zmq
 
-Socket: TypeAlias = "zmq.Socket[bytes]"
+type Socket = zmq.Socket[bytes]
 #: The frames of one message. Frames beyond `PARTS_MAX` are dropped.
-Parts: TypeAlias = list[bytes]
+type Parts = list[bytes]
 
 #: The maximum number of frames to keep: a routing id, the payload, and one more to detect malformed messages.
 PARTS_MAX: Final = 3

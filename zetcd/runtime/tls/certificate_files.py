@@ -95,7 +95,7 @@ def _chain(shown: list[CertificateSummary], trusted: list[CertificateSummary]) -
     try:
         with warnings.catch_warnings(action="ignore"):
             return chain_of([e.certificate for e in shown], [e.certificate for e in trusted])
-    except (ValueError, TypeError, KeyError):
+    except ValueError, TypeError, KeyError:
         return None  # Only OpenSSL can parse this certificate.
 
 

@@ -34,7 +34,7 @@ def chain_of(shown: Sequence[x509.Certificate], trusted: Sequence[x509.Certifica
 def _has_issued(authority: x509.Certificate, certificate: x509.Certificate) -> bool:
     try:
         certificate.verify_directly_issued_by(authority)
-    except (ValueError, TypeError, InvalidSignature, UnsupportedAlgorithm):
+    except ValueError, TypeError, InvalidSignature, UnsupportedAlgorithm:
         return False
     return True
 
@@ -54,7 +54,7 @@ def _issuer_id(certificate: x509.Certificate) -> str:
         is_root = certificate.issuer == certificate.subject
         own = x509.SubjectKeyIdentifier.from_public_key(certificate.public_key())
         key_id = own.digest if is_root else b""
-    except (ValueError, x509.DuplicateExtension, x509.UnsupportedGeneralNameType):
+    except ValueError, x509.DuplicateExtension, x509.UnsupportedGeneralNameType:
         key_id = b""
     return _digest(certificate.issuer.public_bytes() + key_id)
 

@@ -81,7 +81,7 @@ class CertificatePolicy:
         revoked = self.revocations.serials
         try:
             return bool(revoked and revoked & presented_serials(connection))
-        except (ValueError, ssl.SSLError):
+        except ValueError, ssl.SSLError:
             return True
 
     def _refusal_of_chain(self, connection: ssl.SSLObject) -> str:

@@ -44,7 +44,7 @@ class Handshake(ssl.SSLObject):
             # Decode the certificate here to catch any error. The event loop decodes it next and cannot handle a
             # failure.
             super().getpeercert()
-        except (ssl.SSLWantReadError, ssl.SSLWantWriteError):
+        except ssl.SSLWantReadError, ssl.SSLWantWriteError:
             raise
         except (ssl.SSLError, ValueError) as error:
             self.failure = error

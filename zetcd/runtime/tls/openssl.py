@@ -59,7 +59,7 @@ def _library() -> ctypes.CDLL | None:
             function = getattr(library, name)
             function.restype = result
             function.argtypes = arguments
-    except (AttributeError, OSError):
+    except AttributeError, OSError:
         return None
     return library
 

@@ -297,7 +297,7 @@ class PeerRelay:
         try:
             async with asyncio.timeout(self._times.stall):
                 self._hosts.record_address(await self._hosts.exchange(end), address)
-        except (OSError, ValueError):
+        except OSError, ValueError:
             end.transport.abort()
             raise
 

@@ -4,20 +4,18 @@ from __future__ import annotations
 
 import asyncio
 from collections.abc import AsyncIterator, Callable
-from typing import Final, TypeVar
+from typing import Final
 
 import structlog
 
 from zetcd.runtime.files.background import in_background, keep_threads
 from zetcd.runtime.tls.contexts import WatchedFiles
 
-T = TypeVar("T")
-
 #: How often to check the certificate files for changes.
 RENEWAL_INTERVAL_SECONDS: Final = 1.0
 
 
-async def renewals(files: WatchedFiles, read: Callable[[], T]) -> AsyncIterator[T]:
+async def renewals[T](files: WatchedFiles, read: Callable[[], T]) -> AsyncIterator[T]:
     """Call ``read`` and yield its result each time the files change. Failed reads are retried.
 
     ``read`` runs in a background thread. It must perform all of the file access, so that the event loop never blocks on

@@ -75,5 +75,5 @@ def _serials_of(content: bytes) -> set[int] | None:
     read = x509.load_pem_x509_crl if content.startswith(_BEGIN) else x509.load_der_x509_crl
     try:
         return {each.serial_number for each in read(content)}
-    except (ValueError, x509.InvalidVersion):
+    except ValueError, x509.InvalidVersion:
         return None

@@ -42,7 +42,7 @@ def self_signed(directory: Path, hosts: Iterable[str], years: int) -> tuple[Path
 def _is_valid(certificate: Path) -> bool:
     try:
         found = x509.load_pem_x509_certificate(certificate.read_bytes())
-    except (OSError, ValueError):
+    except OSError, ValueError:
         return False
     now = dt.datetime.now(dt.UTC)
     return found.not_valid_before_utc <= now < found.not_valid_after_utc

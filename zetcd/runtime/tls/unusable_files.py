@@ -89,7 +89,7 @@ def _fault(key: str, path: str) -> _Fault | None:
         return _Fault(
             "the private key is password-protected", "remove the password with: openssl pkey"
         )
-    except (ValueError, exceptions.UnsupportedAlgorithm, x509.InvalidVersion):
+    except ValueError, exceptions.UnsupportedAlgorithm, x509.InvalidVersion:
         return _Fault(f"does not contain a {what}", "specify the correct file")
     return None
 

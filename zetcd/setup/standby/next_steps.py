@@ -101,7 +101,9 @@ def edit_command(files: Iterable[Path], url: str) -> str:
 
     Return an empty string unless the setting appears on exactly one line in ``files``.
     """
-    found = [(file, *each) for file in files for each in _SETTING.findall(_text_of(file))]
+    found = [
+        (file, key, value) for file in files for key, value in _SETTING.findall(_text_of(file))
+    ]
     if len(found) != 1 or found[0][0].is_relative_to("/proc"):
         return ""
     file, key, value = found[0]

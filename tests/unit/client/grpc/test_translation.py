@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 import hashlib
-from typing import TypeVar, cast
+from typing import cast
 
 import pytest
 
@@ -50,7 +50,6 @@ from zetcd.messages.watch import (
     WatchResponse,
 )
 
-M = TypeVar("M", bound=Message)
 HEADER = pb.ResponseHeader(cluster_id=2**64 - 1, member_id=2**64 - 2, revision=9, raft_term=3)
 
 
@@ -79,7 +78,7 @@ class Member(Pair):
         self.server.respond_unary(self.last_token(), message.SerializeToString())  # type: ignore[attr-defined]
         self.exchange()
 
-    def heard(self, kind: type[M], frame_type: FrameType, request_id: int = 0) -> M:
+    def heard[M: Message](self, kind: type[M], frame_type: FrameType, request_id: int = 0) -> M:
         """Return the single frame that the session has received since the previous call."""
         (frame,) = self.frames
         self.frames.clear()

@@ -334,7 +334,7 @@ def test_the_crash_test_notices_a_mark_before_its_checkpoint_is_durable(
         disk.before_call = None
         try:
             check(disk.crash(KEEPS["none"]), acknowledged)
-        except (AssertionError, CorruptCheckpoint):
+        except AssertionError, CorruptCheckpoint:
             failures += 1
     assert failures > 0
 

@@ -541,7 +541,7 @@ def test_any_failing_call_stops_the_log_and_loses_nothing_acknowledged() -> None
             before = storage.last_index
             try:
                 action(storage)
-            except (DiskFailed, OSError):
+            except DiskFailed, OSError:
                 failed = True
                 disk.before_call = None
                 calls = dict(disk.calls)
@@ -638,7 +638,7 @@ def test_an_interrupted_segment_cut_is_finished() -> None:
         failed = False
         try:
             storage.append([appended(2, 2, data=bytes(3000))])
-        except (DiskFailed, OSError):
+        except DiskFailed, OSError:
             failed = True
         disk.before_call = None
         for kept in range(disk.unsynced_names() + 1):

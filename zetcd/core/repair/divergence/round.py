@@ -5,7 +5,7 @@ from __future__ import annotations
 from collections.abc import Collection, Sequence
 from dataclasses import dataclass
 from enum import Enum
-from typing import Final, NamedTuple, TypeAlias
+from typing import Final, NamedTuple
 
 from zetcd.common.scalars import Index, NodeID, RequestID, Revision
 from zetcd.messages.cluster import Member
@@ -27,7 +27,7 @@ UNKNOWN_MEMBER: Final[NodeID] = 0
 
 
 #: A set of comparable hashes, keyed by member id.
-_Hashes: TypeAlias = dict[NodeID, int]
+type _Hashes = dict[NodeID, int]
 
 
 class MemberHash(NamedTuple):

@@ -8,9 +8,7 @@ abandoned calls.
 from __future__ import annotations
 
 import heapq
-from typing import Final, Generic, TypeVar
-
-T = TypeVar("T")
+from typing import Final
 
 _SLOTS_PER_SECOND: Final = 20
 _MINUTE: Final = 60 * _SLOTS_PER_SECOND
@@ -19,7 +17,7 @@ _HOUR: Final = 60 * _MINUTE
 _HORIZON: Final = 30 * 24 * _HOUR
 
 
-class TimerWheel(Generic[T]):
+class TimerWheel[T]:
     """Groups items by the time slot in which they are due.
 
     Invariants:

@@ -21,15 +21,13 @@ from collections import deque
 from collections.abc import Callable, Mapping, Sequence
 from decimal import Decimal, InvalidOperation
 from functools import cache
-from typing import Final, Generic, NoReturn, TypeVar, cast
+from typing import Final, NoReturn, cast
 
 from google.protobuf.descriptor import Descriptor, FieldDescriptor
 from google.protobuf.message import Message as ProtoMessage
 
 from zetcd.errors import TooManyOps
 from zetcd.gateway.transport.http.options import HttpOptions
-
-P = TypeVar("P", bound=ProtoMessage)
 
 #: A value as parsed by the `json` module.
 JsonValue = None | bool | int | Decimal | str | list["JsonValue"] | dict[str, "JsonValue"]
@@ -96,7 +94,9 @@ def _writer(field: FieldDescriptor) -> Callable[[object], JsonValue]:
 # --- decoding --------------------------------------------------------------------------------------
 
 
-def read_json(data: bytes, kind: type[P], options: HttpOptions = _DEFAULT_OPTIONS) -> P:
+def read_json[P: ProtoMessage](
+    data: bytes, kind: type[P], options: HttpOptions = _DEFAULT_OPTIONS
+) -> P:
     """Parse a message of type ``kind`` from the start of ``data``. Empty input produces an empty message.
 
     As in etcd, anything after the first value is ignored.
@@ -110,7 +110,7 @@ def read_json(data: bytes, kind: type[P], options: HttpOptions = _DEFAULT_OPTION
     return reader.message
 
 
-class JsonReader(Generic[P]):
+class JsonReader[P: ProtoMessage]:
     """An incremental version of `read_json`."""
 
     def __init__(self, data: bytes, kind: type[P], options: HttpOptions) -> None:
@@ -269,7 +269,7 @@ def _bytes(value: JsonValue, path: str) -> bytes:
     plain = value.translate(_TO_PLAIN_BASE64).rstrip("=")
     try:
         return base64.b64decode(plain + "=" * (-len(plain) % 4), validate=True)
-    except (binascii.Error, ValueError):
+    except binascii.Error, ValueError:
         raise _invalid_value(path, value, "base64") from None
 
 

@@ -36,7 +36,7 @@ def refusal(request: Request) -> HttpResponse | None:
         return text_error(426, text, (("Sec-WebSocket-Version", _VERSION),))
     try:
         key = base64.b64decode(request.header("sec-websocket-key"), validate=True)
-    except (binascii.Error, ValueError):
+    except binascii.Error, ValueError:
         key = b""
     if len(key) != _KEY_BYTES:
         return text_error(
