@@ -307,7 +307,7 @@ def _c_extensions() -> list[Extension]:
             f"{EXTENSION_FOLDER}/{name}".replace("/", "."),
             [f"{EXTENSION_FOLDER}/{each}" for each in files_in_c],
             libraries=["dl", "pthread"],
-            extra_compile_args=["-O2", "-fvisibility=hidden"],
+            extra_compile_args=["-std=gnu23", "-O2", "-fvisibility=hidden"],
         )
         for name, files_in_c in EXTENSIONS.items()
     ]

@@ -58,7 +58,7 @@ static double now(void) {
 static struct request *new_request(fuse_req_t handle, enum kind kind, off_t offset, size_t size) {
     struct request *request = malloc(sizeof *request + size);
     if (!request) err(1, "cannot hold a request");
-    *request = (struct request){NULL, handle, kind, now(), offset, size};
+    *request = (struct request){nullptr, handle, kind, now(), offset, size};
     return request;
 }
 
@@ -91,7 +91,7 @@ static void complete(struct request *request) {
         load(request);
         fuse_reply_buf(request->handle, request->bytes, request->size);
     } else {
-        struct request *old = new_request(NULL, WRITE, request->offset, request->size);
+        struct request *old = new_request(nullptr, WRITE, request->offset, request->size);
         load(old);
         old->next = replaced;
         replaced = old;
@@ -173,7 +173,7 @@ static pid_t start_undoing(char **command) {
     pid_t child;
     latency = request_rate = byte_rate = flush_latency = 0;
     set_mode(WORKING);
-    if (posix_spawnp(&child, command[0], NULL, NULL, command, environ)) errx(1, "cannot run %s", command[0]);
+    if (posix_spawnp(&child, command[0], nullptr, nullptr, command, environ)) errx(1, "cannot run %s", command[0]);
     return child;
 }
 
@@ -185,15 +185,15 @@ int main(int count, char **words) {
     signal(SIGTERM, SIG_IGN);
     image = atoi(words[1]);
     struct fuse_args arguments = FUSE_ARGS_INIT(1, words);
-    struct fuse_session *session = fuse_session_new(&arguments, &operations, sizeof operations, NULL);
+    struct fuse_session *session = fuse_session_new(&arguments, &operations, sizeof operations, nullptr);
     if (!session || fuse_session_mount(session, words[2])) return 1;
 
     struct pollfd inputs[] = {{fuse_session_fd(session), POLLIN}, {STDIN_FILENO, POLLIN}};
-    struct fuse_buf buffer = {0};
+    struct fuse_buf buffer = {};
     pid_t undoing = 0;
-    while (!undoing || !waitpid(undoing, NULL, WNOHANG)) {
+    while (!undoing || !waitpid(undoing, nullptr, WNOHANG)) {
         double due = complete_due(), wait = fmax(0, fmin(due - now(), undoing ? 0.01 : 0.5));
-        if (ppoll(inputs, 2, &(struct timespec){0, wait * 1e9}, NULL) < 0) continue;
+        if (ppoll(inputs, 2, &(struct timespec){0, wait * 1e9}, nullptr) < 0) continue;
         if (inputs[0].revents) {
             if (fuse_session_receive_buf(session, &buffer) > 0) fuse_session_process_buf(session, &buffer);
             if (fuse_session_exited(session)) inputs[0].fd = -1;

@@ -236,7 +236,7 @@ def _program() -> Path:
         program.parent.mkdir(exist_ok=True)
         made = program.with_suffix(f".{os.getpid()}")
         flags = _run("pkg-config", "--cflags", "--libs", "fuse3").split()
-        _run("cc", "-O2", str(_SOURCE), "-o", str(made), *flags, "-lm")
+        _run("cc", "-std=gnu23", "-O2", str(_SOURCE), "-o", str(made), *flags, "-lm")
         made.replace(program)
     return program
 

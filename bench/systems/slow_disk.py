@@ -58,7 +58,10 @@ def _program() -> Path:
     program.parent.mkdir(exist_ok=True)
     # Compile to a temporary name, because another benchmark may be running the existing binary.
     made = program.with_suffix(f".{os.getpid()}")
-    _run(["cc", "-O2", str(_SOURCE), "-o", str(made)], "a C compiler (apt install gcc python3-dev)")
+    _run(
+        ["cc", "-std=gnu23", "-O2", str(_SOURCE), "-o", str(made)],
+        "a C compiler (apt install gcc python3-dev)",
+    )
     return made.replace(program)
 
 

@@ -97,7 +97,7 @@ static void notify(int listener, int command, volatile control_t *control) {
         int64_t next = release(listener, held, &count);
         struct timespec wait = {next / MICROSECONDS, next % MICROSECONDS * 1000};
         struct pollfd polled[] = {{command, POLLIN, 0}, {count < HELD_MAX ? listener : -1, POLLIN, 0}};
-        if (ppoll(polled, 2, next < 0 ? NULL : &wait, NULL) <= 0) continue;
+        if (ppoll(polled, 2, next < 0 ? nullptr : &wait, nullptr) <= 0) continue;
         if (polled[0].revents) _exit(0);
         struct seccomp_notif call;
         memset(&call, 0, sizeof call);
@@ -111,7 +111,7 @@ int main(int count, char **arguments) {
     if (count < 3) errx(2, "usage: slow_sync FILE COMMAND...");
     int file = open(arguments[1], O_RDWR | O_CLOEXEC);
     if (file < 0) err(1, "%s", arguments[1]);
-    control_t *control = mmap(NULL, sizeof *control, PROT_READ | PROT_WRITE, MAP_SHARED, file, 0);
+    control_t *control = mmap(nullptr, sizeof *control, PROT_READ | PROT_WRITE, MAP_SHARED, file, 0);
     int command = (int)syscall(SYS_pidfd_open, getpid(), 0);
     if (control == MAP_FAILED || command < 0) err(1, "mmap or pidfd_open");
     int listener = install_filter(), status;

@@ -48,7 +48,7 @@ def run_python(program, path, variables):
 @pytest.fixture
 def mount_variables(tmp_path):
     source, library = Path(__file__).with_name("windows_mount.c"), tmp_path / "mount.so"
-    subprocess.run(["cc", "-shared", "-fPIC", source, "-o", library], check=True)
+    subprocess.run(["cc", "-std=gnu23", "-shared", "-fPIC", source, "-o", library], check=True)
     variables = {"LD_PRELOAD": str(library), "MOUNT_PATH": str(tmp_path)}
     if run_python(_STAT_RENAMED, tmp_path / "probe", variables) == 0:
         pytest.skip("this Python does not call fstat64, which needs glibc 2.33")

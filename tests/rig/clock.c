@@ -11,9 +11,9 @@
 static int (*real_clock_gettime)(clockid_t, struct timespec *);
 static const volatile int64_t *ahead_seconds;
 
-__attribute__((constructor)) static void map_file(void) {
+[[gnu::constructor]] static void map_file(void) {
     int file = open(getenv("WALL_CLOCK_FILE"), O_RDONLY);
-    ahead_seconds = mmap(NULL, sizeof *ahead_seconds, PROT_READ, MAP_SHARED, file, 0);
+    ahead_seconds = mmap(nullptr, sizeof *ahead_seconds, PROT_READ, MAP_SHARED, file, 0);
     if (ahead_seconds == MAP_FAILED) abort();
     close(file);
     real_clock_gettime = dlsym(RTLD_NEXT, "clock_gettime");

@@ -18,7 +18,10 @@ class WallClock:
 
     def __init__(self, file: Path, ahead_seconds: int) -> None:
         source, library = Path(__file__).with_suffix(".c"), file.with_suffix(".so")
-        subprocess.run(["cc", "-O2", "-shared", "-fPIC", source, "-o", library, "-ldl"], check=True)
+        subprocess.run(
+            ["cc", "-std=gnu23", "-O2", "-shared", "-fPIC", source, "-o", library, "-ldl"],
+            check=True,
+        )
         self.environment = {"LD_PRELOAD": str(library), "WALL_CLOCK_FILE": str(file)}
         self._file = file
         file.touch()

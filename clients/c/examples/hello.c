@@ -6,7 +6,7 @@ int main(void)
 {
     char password[128];
     FILE *file = fopen("shop/password", "r");
-    if (file == NULL) {
+    if (file == nullptr) {
         perror("shop/password");
         return 1;
     }
@@ -15,10 +15,10 @@ int main(void)
 
     zetcd_options options = {.user = "shop", .password = password, .server_keys_file = "shop/members.pub"};
     zetcd_error error;
-    zetcd_range_response *found = NULL;
+    zetcd_range_response *found = nullptr;
     zetcd_bytes key = zetcd_text("/shop/greeting");
     zetcd *client = zetcd_open("tcp://db1:2382,tcp://db2:2382", &options, &error);
-    bool ok = client != NULL && zetcd_put(client, key, zetcd_text("hello"), &error) == 0;
+    bool ok = client != nullptr && zetcd_put(client, key, zetcd_text("hello"), &error) == 0;
     ok = ok && zetcd_get(client, key, &found, &error) == 0;
     puts(ok ? found->kvs[0].value.data : error.text);
     zetcd_free(found);

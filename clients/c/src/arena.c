@@ -2,7 +2,7 @@
  * Arena allocator for decoded messages. Each message owns a list of chunks that is reachable from the message pointer
  * and is freed all at once.
  */
-#include <stdalign.h>
+#include <stdckdint.h>
 #include <stdlib.h>
 #include <string.h>
 
@@ -19,10 +19,11 @@ typedef struct chunk {
 
 static chunk *new_chunk(size_t size)
 {
-    if (size > SIZE_MAX - sizeof(chunk))
-        return NULL;
-    chunk *made = malloc(sizeof(chunk) + size);
-    if (made != NULL)
+    size_t bytes;
+    if (ckd_add(&bytes, sizeof(chunk), size))
+        return nullptr;
+    chunk *made = malloc(bytes);
+    if (made != nullptr)
         *made = (chunk){.size = size};
     return made;
 }
@@ -34,11 +35,12 @@ static chunk *chunk_of(void *message)
 
 void *arena_begin(size_t size, size_t spare)
 {
-    if (spare > SIZE_MAX - size - ALIGNMENT)
-        return NULL;
-    chunk *first = new_chunk(size + spare + ALIGNMENT);
-    if (first == NULL)
-        return NULL;
+    size_t room;
+    if (ckd_add(&room, size + ALIGNMENT, spare))
+        return nullptr;
+    chunk *first = new_chunk(room);
+    if (first == nullptr)
+        return nullptr;
     first->used = size;
     memset(first->data, 0, size);
     return first->data;
@@ -48,7 +50,7 @@ void *message_allocate(void *message, size_t size)
 {
     chunk *first = chunk_of(message);
     chunk *each = first;
-    for (int tries = 0; each != NULL && tries < 2; tries++, each = each->next) {
+    for (int tries = 0; each != nullptr && tries < 2; tries++, each = each->next) {
         size_t begin = (each->used + ALIGNMENT - 1) / ALIGNMENT * ALIGNMENT;
         if (begin <= each->size && size <= each->size - begin) {
             each->used = begin + size;
@@ -56,8 +58,8 @@ void *message_allocate(void *message, size_t size)
         }
     }
     chunk *added = new_chunk(size > CHUNK_BYTES ? size : CHUNK_BYTES);
-    if (added == NULL)
-        return NULL;
+    if (added == nullptr)
+        return nullptr;
     added->used = size;
     added->next = first->next;
     first->next = added;
@@ -68,7 +70,7 @@ void message_adopt(void *message, void *other)
 {
     chunk *first = chunk_of(message);
     chunk *last = chunk_of(other);
-    while (last->next != NULL)
+    while (last->next != nullptr)
         last = last->next;
     last->next = first->next;
     first->next = chunk_of(other);
@@ -76,8 +78,8 @@ void message_adopt(void *message, void *other)
 
 void zetcd_free(void *message)
 {
-    chunk *each = message != NULL ? chunk_of(message) : NULL;
-    while (each != NULL) {
+    chunk *each = message != nullptr ? chunk_of(message) : nullptr;
+    while (each != nullptr) {
         chunk *next = each->next;
         free(each);
         each = next;

@@ -10,9 +10,9 @@ enum { RETRY_PAUSE = 10, RETRY_PAUSE_MAX = 500, UNAVAILABLE_MAX = 3 };
 void list_append(call_list *list, call *each)
 {
     each->list = list;
-    each->next = NULL;
+    each->next = nullptr;
     each->previous = list->last;
-    *(list->last != NULL ? &list->last->next : &list->first) = each;
+    *(list->last != nullptr ? &list->last->next : &list->first) = each;
     list->last = each;
     list->count++;
 }
@@ -20,9 +20,9 @@ void list_append(call_list *list, call *each)
 void list_prepend(call_list *list, call *each)
 {
     each->list = list;
-    each->previous = NULL;
+    each->previous = nullptr;
     each->next = list->first;
-    *(list->first != NULL ? &list->first->previous : &list->last) = each;
+    *(list->first != nullptr ? &list->first->previous : &list->last) = each;
     list->first = each;
     list->count++;
 }
@@ -30,16 +30,16 @@ void list_prepend(call_list *list, call *each)
 void list_remove(call *each)
 {
     call_list *list = each->list;
-    *(each->previous != NULL ? &each->previous->next : &list->first) = each->next;
-    *(each->next != NULL ? &each->next->previous : &list->last) = each->previous;
+    *(each->previous != nullptr ? &each->previous->next : &list->first) = each->next;
+    *(each->next != nullptr ? &each->next->previous : &list->last) = each->previous;
     list->count--;
-    each->list = NULL;
+    each->list = nullptr;
 }
 
 named *id_find(const zetcd *client, uint64_t id)
 {
-    named *each = id != 0 ? client->ids[id % ID_BUCKETS] : NULL;
-    while (each != NULL && each->id != id)
+    named *each = id != 0 ? client->ids[id % ID_BUCKETS] : nullptr;
+    while (each != nullptr && each->id != id)
         each = each->next;
     return each;
 }
@@ -54,7 +54,7 @@ void id_set(zetcd *client, named *each, uint64_t id)
 void id_clear(zetcd *client, named *each)
 {
     named **place = &client->ids[each->id % ID_BUCKETS];
-    while (*place != NULL && *place != each)
+    while (*place != nullptr && *place != each)
         place = &(*place)->next;
     if (*place == each)
         *place = each->next;
@@ -116,7 +116,7 @@ static bool send_call(zetcd *client, call *each)
 
 bool calls_have_unanswered_write(const zetcd *client)
 {
-    for (const call *each = client->in_flight.first; each != NULL; each = each->next)
+    for (const call *each = client->in_flight.first; each != nullptr; each = each->next)
         if (!each->is_repeatable)
             return true;
     return false;
@@ -127,7 +127,8 @@ void calls_send(zetcd *client)
     bool is_open = client->state == READY || client->state == LOGGING_IN;
     if (is_open && client->in_flight_max == 0 && !calls_have_unanswered_write(client))
         session_lost(client, "it is a learner");
-    while (client->state == READY && client->waiting.first != NULL && client->in_flight.count < client->in_flight_max) {
+    while (
+        client->state == READY && client->waiting.first != nullptr && client->in_flight.count < client->in_flight_max) {
         call *each = client->waiting.first;
         if (each->body.size > (uint64_t)client->request_bytes_max) {
             zetcd_error error;
@@ -147,7 +148,7 @@ void calls_send(zetcd *client)
 
 void call_answered(zetcd *client, call *each, const uint8_t *body, size_t size, bool is_partial)
 {
-    void *response = NULL;
+    void *response = nullptr;
     if (decode_message(each->type->response, body, size, &response) != CODEC_OK) {
         session_lost(client, "it sent an answer that cannot be read");
         return;
@@ -171,7 +172,7 @@ void call_answered(zetcd *client, call *each, const uint8_t *body, size_t size, 
     }
     client->failures = client->unavailable_count = 0;
     each->response = response;
-    finish(client, each, &(zetcd_error){0});
+    finish(client, each, &(zetcd_error){});
     calls_send(client);
 }
 
@@ -236,7 +237,7 @@ static void await_next_session(zetcd *client, call *each, const zetcd_error *err
 
 void calls_leave_learner(zetcd *client, call *refused, const zetcd_error *error)
 {
-    if (refused != NULL)
+    if (refused != nullptr)
         await_next_session(client, refused, error);
     client->in_flight_max = 0;
     calls_send(client);
@@ -247,13 +248,13 @@ void calls_take_back(zetcd *client, int64_t first_unread_id, const zetcd_error *
     if (first_unread_id <= 0)
         return;
     /* The in-flight list is sorted by request id. */
-    while (client->in_flight.last != NULL && client->in_flight.last->named.id >= (uint64_t)first_unread_id)
+    while (client->in_flight.last != nullptr && client->in_flight.last->named.id >= (uint64_t)first_unread_id)
         await_next_session(client, client->in_flight.last, error);
 }
 
 void calls_session_ended(zetcd *client, const zetcd_error *error)
 {
-    while (client->in_flight.last != NULL) {
+    while (client->in_flight.last != nullptr) {
         call *each = client->in_flight.last;
         if (each->is_repeatable)
             await_next_session(client, each, error);
@@ -264,11 +265,11 @@ void calls_session_ended(zetcd *client, const zetcd_error *error)
 
 void calls_fail_all(zetcd *client, const zetcd_error *error)
 {
-    while (client->held.first != NULL)
+    while (client->held.first != nullptr)
         finish(client, client->held.first, error);
-    while (client->waiting.first != NULL)
+    while (client->waiting.first != nullptr)
         finish(client, client->waiting.first, error);
-    while (client->paused.first != NULL)
+    while (client->paused.first != nullptr)
         finish(client, client->paused.first, error);
 }
 
@@ -278,7 +279,7 @@ void calls_fail_all(zetcd *client, const zetcd_error *error)
 static void expire(zetcd *client, call *each)
 {
     if (each->named.id != 0)
-        transport_send(&client->transport, FRAME_CANCEL, each->named.id, 0, NULL, 0);
+        transport_send(&client->transport, FRAME_CANCEL, each->named.id, 0, nullptr, 0);
     if (each->is_sent && !each->is_repeatable) {
         finish_unknown(client, each, "no answer before the deadline");
         return;
@@ -301,7 +302,7 @@ static void expire(zetcd *client, call *each)
 static bool expire_list(zetcd *client, const call_list *list)
 {
     bool is_mute = false;
-    for (call *each = list->first, *next; each != NULL; each = next) {
+    for (call *each = list->first, *next; each != nullptr; each = next) {
         next = each->next;
         if (each->deadline > client->now) {
             client->deadline_at = each->deadline < client->deadline_at ? each->deadline : client->deadline_at;
@@ -330,7 +331,7 @@ void calls_timers(zetcd *client)
     if (client->now < client->retry_at)
         return;
     client->retry_at = FAR;
-    for (call *each = client->paused.first, *next; each != NULL; each = next) {
+    for (call *each = client->paused.first, *next; each != nullptr; each = next) {
         next = each->next;
         if (each->retry_at <= client->now) {
             list_remove(each);

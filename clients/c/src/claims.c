@@ -20,7 +20,7 @@ enum {
     /* The lease thread takes over cleanup if zetcd_step has not run on the application's client for this long. */
     TAKE_OVER_TIME = 2000
 };
-#define SEVERAL_CLIENTS UINT64_MAX
+constexpr uint64_t SEVERAL_CLIENTS = UINT64_MAX;
 
 struct claim {
     claim *next;
@@ -52,7 +52,7 @@ struct cleaner {
 static claim *find(const zetcd_lease *lease, zetcd_bytes key)
 {
     claim *each = lease->claims;
-    while (each != NULL && (each->size != key.size || memcmp(each->key, key.data, key.size) != 0))
+    while (each != nullptr && (each->size != key.size || memcmp(each->key, key.data, key.size) != 0))
         each = each->next;
     return each;
 }
@@ -98,12 +98,12 @@ claim_result claim_take(zetcd *client, zetcd_lease *lease, zetcd_bytes key)
 {
     lease_enter(lease);
     claim *self = find(lease, key);
-    if (self == NULL && (self = calloc(1, sizeof(*self) + key.size)) != NULL) {
+    if (self == nullptr && (self = calloc(1, sizeof(*self) + key.size)) != nullptr) {
         *self = (claim){.next = lease->claims, .state = CHECKED, .size = key.size};
         memcpy(self->key, key.data, key.size);
         lease->claims = self;
     }
-    claim_result result = self == NULL              ? CLAIM_NO_MEMORY
+    claim_result result = self == nullptr           ? CLAIM_NO_MEMORY
                           : self->state == CHECKED  ? CLAIM_TAKEN
                           : self->state == CLEANING ? CLAIM_IS_CLEANED
                                                     : CLAIM_IS_USED;
@@ -127,7 +127,7 @@ bool claim_is_held(const zetcd_lease *lease, zetcd_bytes key, int64_t revision)
 {
     zetcd_lease *entered = lease_enter(lease);
     const claim *self = find(lease, key);
-    bool is_held = self != NULL && self->state == HELD && self->revision == revision && !lease_is_over(lease);
+    bool is_held = self != nullptr && self->state == HELD && self->revision == revision && !lease_is_over(lease);
     lease_leave(entered);
     return is_held;
 }
@@ -150,7 +150,7 @@ uint64_t claim_release(zetcd *client, zetcd_lease *lease, zetcd_bytes key, int64
 {
     uint64_t clean_up = 0;
     claim *self = find(lease_enter(lease), key);
-    bool is_meant = self != NULL && (revision < 0 || self->revision == revision);
+    bool is_meant = self != nullptr && (revision < 0 || self->revision == revision);
     if (is_meant && self->state == HELD)
         clean_up = begin_clean_up(lease, self, self->revision);
     else if (is_meant && self->state == CLEANING)
@@ -164,7 +164,7 @@ bool claim_is_cleaned(const zetcd_lease *lease, zetcd_bytes key, uint64_t clean_
 {
     zetcd_lease *entered = lease_enter(lease);
     const claim *self = find(lease, key);
-    bool is_cleaned = lease->is_gone || self == NULL || self->state != CLEANING || self->clean_up != clean_up;
+    bool is_cleaned = lease->is_gone || self == nullptr || self->state != CLEANING || self->clean_up != clean_up;
     lease_leave(entered);
     return is_cleaned;
 }
@@ -172,9 +172,9 @@ bool claim_is_cleaned(const zetcd_lease *lease, zetcd_bytes key, uint64_t clean_
 /** Return the claim whose cleanup request is due first, or NULL if no claim needs cleanup. */
 static claim *first_due(const zetcd_lease *lease)
 {
-    claim *first = NULL;
-    for (claim *each = lease_is_over(lease) ? NULL : lease->claims; each != NULL; each = each->next)
-        if ((each->state == CLEANING || each->state == CHECKED) && (first == NULL || each->due_at < first->due_at))
+    claim *first = nullptr;
+    for (claim *each = lease_is_over(lease) ? nullptr : lease->claims; each != nullptr; each = each->next)
+        if ((each->state == CLEANING || each->state == CHECKED) && (first == nullptr || each->due_at < first->due_at))
             first = each;
     return first;
 }
@@ -183,12 +183,12 @@ int64_t claims_take_over_at(const zetcd_lease *lease)
 {
     const claim *first = first_due(lease);
     int64_t idle_at = lease->tended_at + TAKE_OVER_TIME;
-    return first == NULL ? FAR : first->due_at > idle_at ? first->due_at : idle_at;
+    return first == nullptr ? FAR : first->due_at > idle_at ? first->due_at : idle_at;
 }
 
 void claims_free(zetcd_lease *lease)
 {
-    while (lease->claims != NULL) {
+    while (lease->claims != nullptr) {
         claim *each = lease->claims;
         lease->claims = each->next;
         free(each);
@@ -206,10 +206,10 @@ void cleaner_attach(zetcd *client, zetcd_lease *lease)
     }
     lease_leave(lease);
     cleaner *self = client->cleaners;
-    while (self != NULL && self->lease != lease)
+    while (self != nullptr && self->lease != lease)
         self = self->next;
     /* If allocation fails, the lease thread performs the cleanup instead. */
-    if (self == NULL && (self = calloc(1, sizeof(*self))) != NULL) {
+    if (self == nullptr && (self = calloc(1, sizeof(*self))) != nullptr) {
         *self = (cleaner){.next = client->cleaners, .client = client, .lease = lease_retain(lease)};
         client->cleaners = self;
     }
@@ -219,10 +219,10 @@ void cleaner_attach(zetcd *client, zetcd_lease *lease)
 /** Handle the response to a get or delete request. The caller must hold the mutex. */
 static void advance(const cleaner *self, claim *own, const void *response)
 {
-    const zetcd_range_response *found = own->revision == 0 ? response : NULL;
-    if (response == NULL) {
+    const zetcd_range_response *found = own->revision == 0 ? response : nullptr;
+    if (response == nullptr) {
         own->due_at = clock_ms() + RETRY_PAUSE;
-    } else if (found != NULL && found->kvs_count > 0) {
+    } else if (found != nullptr && found->kvs_count > 0) {
         change(self->lease, own, CLEANING, found->kvs[0].create_revision);
     } else {
         /* This request was held until the client's pending fence completed, so has_unfenced_write is up to date. */
@@ -236,9 +236,9 @@ static void answered(void *context, const zetcd_error *error, void *response)
 {
     cleaner *self = context;
     claim *own = lease_enter(self->lease)->claims;
-    while (own != NULL && own->version != self->version)
+    while (own != nullptr && own->version != self->version)
         own = own->next;
-    if (own != NULL)
+    if (own != nullptr)
         advance(self, own, response);
     lease_leave(self->lease);
     self->version = 0;
@@ -261,10 +261,10 @@ static void ask(cleaner *self, claim *own)
     zetcd_compare is_own = zetcd_lock_is_owner(key, own->revision);
     zetcd_delete_range_request deletion = {.key = key};
     zetcd_any operation = {ZETCD_DELETE_RANGE_REQUEST, &deletion};
-    zetcd_txn_request txn = {&is_own, 1, &operation, 1, NULL, 0};
+    zetcd_txn_request txn = {&is_own, 1, &operation, 1, nullptr, 0};
     zetcd_any request =
         own->revision == 0 ? (zetcd_any){ZETCD_RANGE_REQUEST, &get} : (zetcd_any){ZETCD_TXN_REQUEST, &txn};
-    if (call_begin(self->client, request.tag, request.message, 0, answered, self, NULL) != 0)
+    if (call_begin(self->client, request.tag, request.message, 0, answered, self, nullptr) != 0)
         self->version = own->version;
     else
         own->due_at = clock_ms() + RETRY_PAUSE;
@@ -279,8 +279,8 @@ static int64_t tend(cleaner *self)
     if (is_users)
         lease->tended_at = now;
     claim *own = first_due(lease);
-    int64_t due_at = own == NULL ? FAR : is_users ? own->due_at : claims_take_over_at(lease);
-    if (self->version == 0 && own != NULL && due_at <= now)
+    int64_t due_at = own == nullptr ? FAR : is_users ? own->due_at : claims_take_over_at(lease);
+    if (self->version == 0 && own != nullptr && due_at <= now)
         ask(self, own);
     lease_leave(lease);
     /*
@@ -288,7 +288,7 @@ static int64_t tend(cleaner *self)
      */
     if (self->version != 0 || due_at <= now)
         return now + RETRY_PAUSE;
-    return own == NULL ? FAR : earliest(due_at, now + RETRY_PAUSE);
+    return own == nullptr ? FAR : earliest(due_at, now + RETRY_PAUSE);
 }
 
 static void detach(cleaner **place)
@@ -302,7 +302,7 @@ static void detach(cleaner **place)
 int64_t cleaners_tend(zetcd *client)
 {
     int64_t first_at = FAR;
-    for (cleaner **place = &client->cleaners; *place != NULL;) {
+    for (cleaner **place = &client->cleaners; *place != nullptr;) {
         int64_t at = tend(*place);
         first_at = earliest(first_at, at);
         if (at == FAR)
@@ -315,6 +315,6 @@ int64_t cleaners_tend(zetcd *client)
 
 void cleaners_free(zetcd *client)
 {
-    while (client->cleaners != NULL)
+    while (client->cleaners != nullptr)
         detach(&client->cleaners);
 }

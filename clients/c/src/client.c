@@ -22,18 +22,18 @@ enum {
 /** Replace a caller-supplied string with a private copy. NULL is left unchanged. */
 static bool own(const char **text)
 {
-    if (*text == NULL)
+    if (*text == nullptr)
         return true;
     *text = strdup(*text);
-    return *text != NULL;
+    return *text != nullptr;
 }
 
 static bool own_options(zetcd *client, const zetcd_options *options)
 {
     zetcd_options *to = &client->options;
-    if (options != NULL)
+    if (options != nullptr)
         *to = *options;
-    to->name = to->name != NULL ? to->name : "libzetcd";
+    to->name = to->name != nullptr ? to->name : "libzetcd";
     to->timeout_ms = timeout_or(to->timeout_ms, TIMEOUT);
     to->connect_timeout_ms = timeout_or(to->connect_timeout_ms, CONNECT_TIMEOUT);
     to->calls_max = to->calls_max > 0 ? to->calls_max : CALLS_MAX;
@@ -43,8 +43,8 @@ static bool own_options(zetcd *client, const zetcd_options *options)
     bool is_owned = true;
     for (size_t i = 0; i < sizeof(texts) / sizeof(*texts); i++)
         is_owned = own(texts[i]) && is_owned;
-    client->token = to->token != NULL && *to->token != 0 ? strdup(to->token) : NULL;
-    return is_owned && (client->token != NULL || to->token == NULL || *to->token == 0);
+    client->token = to->token != nullptr && *to->token != 0 ? strdup(to->token) : nullptr;
+    return is_owned && (client->token != nullptr || to->token == nullptr || *to->token == 0);
 }
 
 /** Split a comma-separated string into member URLs. */
@@ -56,11 +56,12 @@ static int own_endpoints(zetcd *client, const char *endpoints, zetcd_error *erro
     client->urls = strdup(endpoints);
     client->endpoints_text = strdup(endpoints);
     client->endpoints = calloc(count, sizeof(endpoint));
-    if (client->urls == NULL || client->endpoints_text == NULL || client->endpoints == NULL)
+    if (client->urls == nullptr || client->endpoints_text == nullptr || client->endpoints == nullptr)
         return fail_memory(error);
-    char *rest = NULL;
-    for (char *url = strtok_r(client->endpoints_text, ", ", &rest); url != NULL; url = strtok_r(NULL, ", ", &rest)) {
-        if (strncmp(url, "tcp://", 6) != 0 || strrchr(url + 6, ':') == NULL)
+    char *rest = nullptr;
+    for (char *url = strtok_r(client->endpoints_text, ", ", &rest); url != nullptr;
+        url = strtok_r(nullptr, ", ", &rest)) {
+        if (strncmp(url, "tcp://", 6) != 0 || strrchr(url + 6, ':') == nullptr)
             return fail_argument(error, "an endpoint must be tcp://host:port");
         client->endpoints[client->endpoints_count++].url = url;
     }
@@ -70,12 +71,12 @@ static int own_endpoints(zetcd *client, const char *endpoints, zetcd_error *erro
 static void destroy(zetcd *client)
 {
     if (client->state == READY)
-        transport_send(&client->transport, FRAME_GOAWAY, 0, 0, NULL, 0);
-    while (client->watches != NULL)
+        transport_send(&client->transport, FRAME_GOAWAY, 0, 0, nullptr, 0);
+    while (client->watches != nullptr)
         zetcd_watch_close(client->watches);
     call_list *lists[] = {&client->waiting, &client->held, &client->in_flight, &client->paused, &client->finished};
     for (size_t i = 0; i < sizeof(lists) / sizeof(*lists); i++) {
-        while (lists[i]->first != NULL) {
+        while (lists[i]->first != nullptr) {
             call *each = lists[i]->first;
             list_remove(each);
             call_free(each);
@@ -95,13 +96,13 @@ static void destroy(zetcd *client)
 
 zetcd *zetcd_open(const char *endpoints, const zetcd_options *options, zetcd_error *error)
 {
-    zetcd_error unseen = {0};
-    error = error != NULL ? error : &unseen;
-    *error = (zetcd_error){0};
+    zetcd_error unseen = {};
+    error = error != nullptr ? error : &unseen;
+    *error = (zetcd_error){};
     zetcd *client = calloc(1, sizeof(*client));
-    if (client == NULL) {
+    if (client == nullptr) {
         fail_memory(error);
-        return NULL;
+        return nullptr;
     }
     client->transport.poll_fd = client->transport.timer_fd = -1;
     client->timer_at = client->deadline_at = client->retry_at = client->progress_at = FAR;
@@ -114,21 +115,21 @@ zetcd *zetcd_open(const char *endpoints, const zetcd_options *options, zetcd_err
     const char *problem;
     if (!own_options(client, options))
         fail_memory(error);
-    else if (client->options.key_file != NULL && client->options.server_keys_file == NULL)
+    else if (client->options.key_file != nullptr && client->options.server_keys_file == nullptr)
         fail_argument(error, "key_file needs server_keys_file, without which nothing is encrypted");
-    else if (client->options.user == NULL && client->options.password != NULL && *client->options.password != 0)
+    else if (client->options.user == nullptr && client->options.password != nullptr && *client->options.password != 0)
         fail_argument(error, "password needs user");
-    else if ((problem = keys_load(&client->transport.keys, &client->options)) != NULL)
+    else if ((problem = keys_load(&client->transport.keys, &client->options)) != nullptr)
         fail_argument(error, problem);
     else if (own_endpoints(client, endpoints, error) == 0 && transport_init(&client->transport, error))
         return client;
     destroy(client);
-    return NULL;
+    return nullptr;
 }
 
 void zetcd_close(zetcd *client)
 {
-    if (client == NULL)
+    if (client == nullptr)
         return;
     client->is_closing = true;
     if (!client->is_stepping)
@@ -150,7 +151,7 @@ static void receive(zetcd *client)
     zmq_msg_t frame;
     int count = 0, result = 0;
     /* Drain all received frames before handling a disconnect. */
-    while (client->connection == connection && (cause.reason != NULL || count < STEP_FRAMES)) {
+    while (client->connection == connection && (cause.reason != nullptr || count < STEP_FRAMES)) {
         zmq_msg_init(&frame);
         result = transport_receive(&client->transport, &frame);
         if (result > 0)
@@ -164,7 +165,7 @@ static void receive(zetcd *client)
         return;
     if (result < 0)
         session_lost(client, "it sent a message of several frames");
-    else if (cause.reason != NULL)
+    else if (cause.reason != nullptr)
         session_broken(client, cause);
 }
 
@@ -174,19 +175,19 @@ static void deliver(zetcd *client)
     /* Calls that finish during a callback are appended to the list and delivered in the next round. */
     for (size_t count = client->finished.count; count > 0 && !client->is_closing; count--) {
         call *each = client->finished.first;
-        if (each == NULL)
+        if (each == nullptr)
             return;
         list_remove(each);
         void *response = each->response;
-        each->response = NULL;
+        each->response = nullptr;
         each->done(each->context, &each->error, response);
         call_free(each);
     }
-    while (client->woken != NULL && !client->is_closing) {
+    while (client->woken != nullptr && !client->is_closing) {
         zetcd_watch *each = client->woken;
         client->woken = each->next_woken;
         each->is_woken = false;
-        if (each->ready != NULL)
+        if (each->ready != nullptr)
             each->ready(each->context);
     }
 }

@@ -29,7 +29,7 @@ enum {
     CODE_UNAVAILABLE = 14
 };
 enum { ID_BUCKETS = 1024, FENCE_SECRET_BYTES_MAX = 64 };
-#define FAR INT64_MAX
+constexpr int64_t FAR = INT64_MAX;
 
 /** Return the sum, saturating at FAR. The first operand must not be negative. */
 static inline int64_t add(int64_t number, int64_t more)
@@ -264,8 +264,7 @@ int fail_busy(zetcd_error *error, const char *detail);
 int64_t read_error(const zetcd_error_body *body, zetcd_error *error);
 
 /* log.c */
-__attribute__((format(printf, 3, 4))) void log_event(
-    const zetcd *client, enum zetcd_log_level level, const char *format, ...);
+[[gnu::format(printf, 3, 4)]] void log_event(const zetcd *client, enum zetcd_log_level level, const char *format, ...);
 
 /* session.c */
 void session_connect(zetcd *client);

@@ -47,7 +47,7 @@ extern const request_type request_types[];
 
 enum codec_result { CODEC_OK, CODEC_MALFORMED, CODEC_NO_MEMORY };
 
-/** A growable byte buffer. Initialize it with {0} and free data when done. */
+/** A growable byte buffer. Initialize it with {} and free data when done. */
 typedef struct buffer {
     uint8_t *data;
     size_t size;

@@ -1,4 +1,5 @@
 /* Decodes MessagePack into C structs. Byte strings are copied and NUL-terminated. */
+#include <stdckdint.h>
 #include <string.h>
 
 #include "arena.h"
@@ -135,7 +136,7 @@ static enum codec_result take_bytes(reader *in, const token *found, zetcd_bytes 
     if (found->kind == TOKEN_STR && !is_utf8(in->next, (size_t)found->number))
         return CODEC_MALFORMED;
     char *copy = message_allocate(in->root, (size_t)found->number + 1);
-    if (copy == NULL)
+    if (copy == nullptr)
         return CODEC_NO_MEMORY;
     bytes->data = copy;
     bytes->size = (size_t)found->number;
@@ -161,7 +162,7 @@ static enum codec_result take_any(reader *in, const int *tags, const token *head
         return CODEC_MALFORMED;
     const message_type *type = type_of_tag(*tags);
     void *message = message_allocate(in->root, type->size);
-    if (message == NULL)
+    if (message == nullptr)
         return CODEC_NO_MEMORY;
     memset(message, 0, type->size);
     *any = (zetcd_any){type->tag, message};
@@ -230,12 +231,13 @@ static enum codec_result take_items(reader *in, const message_field *field, cons
     size_t size = size_of_value(field);
     if (count == 0)
         return CODEC_OK;
-    if (count > SIZE_MAX / size)
+    size_t bytes;
+    if (ckd_mul(&bytes, count, size))
         return CODEC_NO_MEMORY;
-    char *items = message_allocate(in->root, count * size);
-    if (items == NULL)
+    char *items = message_allocate(in->root, bytes);
+    if (items == nullptr)
         return CODEC_NO_MEMORY;
-    memset(items, 0, count * size);
+    memset(items, 0, bytes);
     memcpy(message + field->offset, &items, sizeof(items));
     if (!is_array)
         return take_value(in, field, head, items, depth);
@@ -295,8 +297,8 @@ static enum codec_result take_message(reader *in, const message_type *type, cons
 enum codec_result decode_message(const message_type *type, const uint8_t *body, size_t size, void **message)
 {
     reader in = {body, body + size, arena_begin(type->size, size < 100000 ? size * 2 : size)};
-    *message = NULL;
-    if (in.root == NULL)
+    *message = nullptr;
+    if (in.root == nullptr)
         return CODEC_NO_MEMORY;
     token head;
     enum codec_result result = read_token(&in, &head) ? take_message(&in, type, &head, in.root, 0) : CODEC_MALFORMED;

@@ -14,7 +14,7 @@ static enum codec_result append(buffer *out, const void *data, size_t size)
     if (out->size + size > out->capacity) {
         size_t capacity = (out->size + size) * 2 < 64 ? 64 : (out->size + size) * 2;
         uint8_t *grown = realloc(out->data, capacity);
-        if (grown == NULL)
+        if (grown == nullptr)
             return CODEC_NO_MEMORY;
         out->data = grown;
         out->capacity = capacity;
@@ -92,7 +92,7 @@ static enum codec_result put_message(buffer *out, const message_type *type, cons
 static enum codec_result put_any(buffer *out, const zetcd_any *any, int depth)
 {
     const message_type *type = type_of_tag(any->tag);
-    return type == NULL || any->message == NULL ? CODEC_MALFORMED : put_message(out, type, any->message, depth);
+    return type == nullptr || any->message == nullptr ? CODEC_MALFORMED : put_message(out, type, any->message, depth);
 }
 
 static enum codec_result put_value(buffer *out, const message_field *field, const void *value, int depth)
@@ -148,10 +148,10 @@ static enum codec_result put_field(buffer *out, const message_field *field, cons
     const char *items;
     memcpy(&items, place, sizeof(items));
     if (field->shape == SHAPE_NULLABLE)
-        return items == NULL ? put_number(out, 0xc0, 0, 0) : put_value(out, field, items, depth);
+        return items == nullptr ? put_number(out, 0xc0, 0, 0) : put_value(out, field, items, depth);
     size_t count;
     memcpy(&count, message + field->count_offset, sizeof(count));
-    if (count > 0 && items == NULL)
+    if (count > 0 && items == nullptr)
         return CODEC_MALFORMED;
     enum codec_result result = put_array(out, count);
     for (size_t i = 0; i < count && result == CODEC_OK; i++)
@@ -178,16 +178,16 @@ enum codec_result encode_message(buffer *out, const message_type *type, const vo
 
 const message_type *type_of_tag(int64_t tag)
 {
-    for (const message_type *const *each = message_types; *each != NULL; each++)
+    for (const message_type *const *each = message_types; *each != nullptr; each++)
         if (tag != 0 && (*each)->tag == tag)
             return *each;
-    return NULL;
+    return nullptr;
 }
 
 const request_type *request_of_tag(int64_t tag)
 {
-    for (const request_type *each = request_types; each->request != NULL; each++)
+    for (const request_type *each = request_types; each->request != nullptr; each++)
         if (each->request->tag == tag)
             return each;
-    return NULL;
+    return nullptr;
 }

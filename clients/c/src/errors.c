@@ -5,7 +5,7 @@
 
 void set_error(zetcd_error *error, int number, int code, const char *text, const char *detail)
 {
-    if (error == NULL)
+    if (error == nullptr)
         return;
     *error = (zetcd_error){.number = number, .code = code};
     const char *colon = *text != 0 && *detail != 0 ? ": " : "";
@@ -22,7 +22,7 @@ int fail_argument(zetcd_error *error, const char *detail)
 int fail_memory(zetcd_error *error)
 {
     set_error(error, ZETCD_ERROR_NO_MEMORY, CODE_RESOURCE_EXHAUSTED, "zetcd: there is no memory left", "");
-    if (error != NULL)
+    if (error != nullptr)
         error->is_retryable = true;
     return ZETCD_ERROR_NO_MEMORY;
 }
@@ -30,7 +30,7 @@ int fail_memory(zetcd_error *error)
 int fail_busy(zetcd_error *error, const char *detail)
 {
     set_error(error, ZETCD_ERROR_BUSY, CODE_RESOURCE_EXHAUSTED, "zetcd: the client is busy", detail);
-    if (error != NULL)
+    if (error != nullptr)
         error->is_retryable = true;
     return ZETCD_ERROR_BUSY;
 }

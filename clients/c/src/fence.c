@@ -60,7 +60,7 @@ static void answered(void *context, const zetcd_error *error, void *response)
     self->pending_id = 0;
     self->is_available = error->number == 0;
     self->has_unfenced_write |= error->number != 0;
-    while (client->held.last != NULL) {
+    while (client->held.last != nullptr) {
         call *each = client->held.last;
         list_remove(each);
         list_prepend(&client->waiting, each);
@@ -81,7 +81,7 @@ void fence_tend(zetcd *client)
         .fence_secret = {self->pending_secret.data, self->pending_secret.size}, .last_id = self->pending_id};
     int64_t timeout_ms = client->options.timeout_ms > TIMEOUT_MIN ? client->options.timeout_ms : TIMEOUT_MIN;
     self->asked_id = self->pending_id;
-    self->call = call_begin(client, ZETCD_FENCE_REQUEST, &request, timeout_ms, answered, client, NULL);
+    self->call = call_begin(client, ZETCD_FENCE_REQUEST, &request, timeout_ms, answered, client, nullptr);
 }
 
 void fence_withdraw(zetcd *client)

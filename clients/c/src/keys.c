@@ -15,18 +15,18 @@ enum { FAILURES_MIN = 3 };
 static size_t read_keys(const char *path, const char *word, char keys[][KEY_TEXT_BYTES], size_t max)
 {
     FILE *file = fopen(path, "re");
-    if (file == NULL)
+    if (file == nullptr)
         return 0;
     char line[1024];
     size_t count = 0;
-    while (count < max && fgets(line, sizeof(line), file) != NULL) {
-        char *rest = NULL;
+    while (count < max && fgets(line, sizeof(line), file) != nullptr) {
+        char *rest = nullptr;
         const char *first = strtok_r(line, " \t\r\n", &rest);
-        const char *key = first != NULL ? strtok_r(NULL, " \t\r\n", &rest) : NULL;
-        if (key == NULL || strcmp(first, word) != 0)
+        const char *key = first != nullptr ? strtok_r(nullptr, " \t\r\n", &rest) : nullptr;
+        if (key == nullptr || strcmp(first, word) != 0)
             continue;
         uint8_t raw[32];
-        if (strlen(key) != KEY_TEXT_BYTES - 1 || zmq_z85_decode(raw, key) == NULL)
+        if (strlen(key) != KEY_TEXT_BYTES - 1 || zmq_z85_decode(raw, key) == nullptr)
             continue;
         memcpy(keys[count++], key, KEY_TEXT_BYTES);
     }
@@ -36,16 +36,16 @@ static size_t read_keys(const char *path, const char *word, char keys[][KEY_TEXT
 
 const char *keys_load(keyring *keys, const zetcd_options *options)
 {
-    keyring found = {0};
-    if (options->server_keys_file != NULL) {
+    keyring found = {};
+    if (options->server_keys_file != nullptr) {
         found.servers_count = read_keys(options->server_keys_file, "curve-public", found.servers, SERVER_KEYS_MAX);
         if (found.servers_count == 0)
             return "server_keys_file cannot be read, or holds no public key";
     }
-    if (options->key_file != NULL && read_keys(options->key_file, "curve-secret", &found.secret, 1) == 0)
+    if (options->key_file != nullptr && read_keys(options->key_file, "curve-secret", &found.secret, 1) == 0)
         return "key_file cannot be read, or holds no secret key";
     *keys = found;
-    return NULL;
+    return nullptr;
 }
 
 bool keys_set(const keyring *keys, const key_trial *trial, void *socket)

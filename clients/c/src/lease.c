@@ -85,11 +85,11 @@ static bool sleep_until_due(zetcd_lease *lease, int64_t renew_at)
 /** Renew the lease once and return the delay until the next renewal. */
 static int64_t renew(zetcd_lease *lease)
 {
-    zetcd_lease_keep_alive_response *renewed = NULL;
+    zetcd_lease_keep_alive_response *renewed = nullptr;
     zetcd_lease_keep_alive_request request = {.id = lease->id};
     int64_t begun = clock_ms();
-    int number = zetcd_call_lease_keep_alive(lease->client, &request, &renewed, NULL);
-    int64_t ttl = renewed != NULL ? renewed->ttl : 0;
+    int number = zetcd_call_lease_keep_alive(lease->client, &request, &renewed, nullptr);
+    int64_t ttl = renewed != nullptr ? renewed->ttl : 0;
     zetcd_free(renewed);
     lease_enter(lease);
     if ((number == 0 && ttl <= 0) || number == ZETCD_ERROR_LEASE_NOT_FOUND)
@@ -118,7 +118,7 @@ static void *keep(void *context)
     lease_leave(lease);
     if (!is_ending)
         log_event(lease->client, ZETCD_LOG_WARNING, "lease lost: lease=%llx", (unsigned long long)lease->id);
-    return NULL;
+    return nullptr;
 }
 
 static bool start(zetcd_lease *lease)
@@ -128,33 +128,34 @@ static bool start(zetcd_lease *lease)
     pthread_condattr_setclock(&clock, CLOCK_MONOTONIC);
     pthread_cond_init(&lease->news, &clock);
     pthread_condattr_destroy(&clock);
-    pthread_mutex_init(&lease->mutex, NULL);
+    pthread_mutex_init(&lease->mutex, nullptr);
     /* Block all signals in the new thread, so that they are delivered to the application's threads. */
     sigset_t all, before;
     sigfillset(&all);
     pthread_sigmask(SIG_SETMASK, &all, &before);
-    int result = pthread_create(&lease->thread, NULL, keep, lease);
-    pthread_sigmask(SIG_SETMASK, &before, NULL);
+    int result = pthread_create(&lease->thread, nullptr, keep, lease);
+    pthread_sigmask(SIG_SETMASK, &before, nullptr);
     return result == 0;
 }
 
 static void revoke(zetcd *client, int64_t id, zetcd_error *error)
 {
-    zetcd_error unseen = {0};
-    error = error != NULL ? error : &unseen;
-    if (zetcd_call_lease_revoke(client, &(zetcd_lease_revoke_request){id}, NULL, error) == ZETCD_ERROR_LEASE_NOT_FOUND)
-        *error = (zetcd_error){0};
+    zetcd_error unseen = {};
+    error = error != nullptr ? error : &unseen;
+    if (zetcd_call_lease_revoke(client, &(zetcd_lease_revoke_request){id}, nullptr, error) ==
+        ZETCD_ERROR_LEASE_NOT_FOUND)
+        *error = (zetcd_error){};
 }
 
 zetcd_lease *zetcd_lease_keep(zetcd *client, int64_t ttl_seconds, zetcd_error *error)
 {
-    zetcd_lease_grant_response *granted = NULL;
+    zetcd_lease_grant_response *granted = nullptr;
     zetcd_lease_grant_request request = {.ttl = ttl_seconds};
     int64_t begun = clock_ms();
     if (zetcd_call_lease_grant(client, &request, &granted, error) != 0)
-        return NULL;
+        return nullptr;
     zetcd_lease *lease = calloc(1, sizeof(*lease));
-    if (lease == NULL) {
+    if (lease == nullptr) {
         fail_memory(error);
     } else {
         lease->id = granted->id;
@@ -168,7 +169,7 @@ zetcd_lease *zetcd_lease_keep(zetcd *client, int64_t ttl_seconds, zetcd_error *e
     }
     int64_t id = granted->id;
     zetcd_free(granted);
-    if (lease != NULL && lease->client != NULL) {
+    if (lease != nullptr && lease->client != nullptr) {
         /* Cap the timeout so that waiting for a response never takes longer than the renewal interval. */
         zetcd_set_timeout(lease->client, earliest(client->options.timeout_ms, lease->ttl_ms / RENEW_SHARE));
         zetcd_set_log(lease->client, client->log, client->log_context);
@@ -178,8 +179,8 @@ zetcd_lease *zetcd_lease_keep(zetcd *client, int64_t ttl_seconds, zetcd_error *e
         fail_busy(error, "no thread can be made");
     }
     free(lease);
-    revoke(client, id, NULL);
-    return NULL;
+    revoke(client, id, nullptr);
+    return nullptr;
 }
 
 int64_t zetcd_lease_id(const zetcd_lease *lease)
@@ -197,16 +198,16 @@ bool zetcd_lease_is_lost(const zetcd_lease *lease)
 
 int zetcd_lease_end(zetcd *client, zetcd_lease *lease, zetcd_error *error)
 {
-    zetcd_error ended = {0};
-    if (lease == NULL)
+    zetcd_error ended = {};
+    if (lease == nullptr)
         return 0;
     bool is_lost = lease_is_over(lease_enter(lease));
     lease->is_ending = true;
     pthread_cond_signal(&lease->news);
     lease_leave(lease);
-    pthread_join(lease->thread, NULL);
+    pthread_join(lease->thread, nullptr);
     zetcd *own = lease_enter(lease)->client;
-    lease->client = NULL;
+    lease->client = nullptr;
     lease_leave(lease);
     zetcd_close(own);
     if (!is_lost)
@@ -214,7 +215,7 @@ int zetcd_lease_end(zetcd *client, zetcd_lease *lease, zetcd_error *error)
     lease_enter(lease)->is_gone |= !is_lost && ended.number == 0;
     lease_leave(lease);
     lease_release(lease);
-    if (error != NULL)
+    if (error != nullptr)
         *error = ended;
     return ended.number;
 }

@@ -12,7 +12,7 @@ void zetcd_set_log(zetcd *client, zetcd_log *function, void *context)
 
 void log_event(const zetcd *client, enum zetcd_log_level level, const char *format, ...)
 {
-    if (client->log == NULL)
+    if (client->log == nullptr)
         return;
     char line[512];
     va_list arguments;

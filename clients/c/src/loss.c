@@ -4,7 +4,7 @@
 /* Probe timeout, in milliseconds. */
 enum { PROBE_TIME = 1000 };
 
-static const loss NO_LOSS = {NULL, ZETCD_CONNECT_FAILURE_NONE};
+static const loss NO_LOSS = {nullptr, ZETCD_CONNECT_FAILURE_NONE};
 
 static loss lost(const char *reason)
 {
@@ -48,7 +48,7 @@ static loss take_event(transport *link, int event, int64_t now)
         return lost("the connection was lost");
     } else {
         link->is_rejected = true;
-        link->probe_at = link->probe.socket == NULL ? now : link->probe_at;
+        link->probe_at = link->probe.socket == nullptr ? now : link->probe_at;
     }
     return NO_LOSS;
 }
@@ -75,9 +75,9 @@ static loss explain(transport *link, probe_result found)
 
 static loss follow_probe(transport *link, int64_t now)
 {
-    if (link->probe.socket == NULL && now >= link->probe_at && transport_begin_probe(link))
+    if (link->probe.socket == nullptr && now >= link->probe_at && transport_begin_probe(link))
         link->probe_at = now + PROBE_TIME;
-    probe_result found = link->probe.socket != NULL ? probe_step(&link->probe) : PROBE_UNKNOWN;
+    probe_result found = link->probe.socket != nullptr ? probe_step(&link->probe) : PROBE_UNKNOWN;
     if (found == PROBE_UNKNOWN && now < link->probe_at)
         return NO_LOSS;
     transport_end_probe(link);
@@ -88,11 +88,11 @@ loss transport_loss(transport *link, int64_t now)
 {
     if (link->failure[0] != 0)
         return lost(link->failure);
-    if (link->monitor == NULL)
+    if (link->monitor == nullptr)
         return NO_LOSS;
     for (int event = next_event(link); event != 0; event = next_event(link)) {
         loss found = take_event(link, event, now);
-        if (found.reason != NULL)
+        if (found.reason != nullptr)
             return found;
     }
     return follow_probe(link, now);

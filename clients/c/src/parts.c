@@ -6,10 +6,10 @@
 bool part_add(part_list *list, void *message, uint64_t stream_id, int64_t messages, int64_t bytes)
 {
     part *added = message_allocate(message, sizeof(part));
-    if (added == NULL)
+    if (added == nullptr)
         return false;
-    *added = (part){NULL, message, stream_id, messages, bytes};
-    if (list->last != NULL)
+    *added = (part){nullptr, message, stream_id, messages, bytes};
+    if (list->last != nullptr)
         list->last->next = added;
     else
         list->first = added;
@@ -21,18 +21,18 @@ bool part_add(part_list *list, void *message, uint64_t stream_id, int64_t messag
 part *part_take(part_list *list)
 {
     part *taken = list->first;
-    if (taken == NULL)
-        return NULL;
+    if (taken == nullptr)
+        return nullptr;
     list->first = taken->next;
-    if (list->first == NULL)
-        list->last = NULL;
+    if (list->first == nullptr)
+        list->last = nullptr;
     list->count--;
     return taken;
 }
 
 void parts_free(part_list *list)
 {
-    for (part *each = part_take(list); each != NULL; each = part_take(list))
+    for (part *each = part_take(list); each != nullptr; each = part_take(list))
         zetcd_free(each->message);
 }
 
@@ -60,20 +60,20 @@ bool parts_join(part_list *list, void *last, const message_type *type, const cha
     while (strcmp(field->name, name) != 0)
         field++;
     size_t count = count_in(last, field);
-    for (const part *each = list->first; each != NULL; each = each->next)
+    for (const part *each = list->first; each != nullptr; each = each->next)
         count += count_in(each->message, field);
-    if (list->first == NULL || count == 0) {
+    if (list->first == nullptr || count == 0) {
         parts_free(list);
         return true;
     }
     char *items = message_allocate(last, count * size_of_value(field));
-    if (items == NULL)
+    if (items == nullptr)
         return false;
     char *place = items;
-    for (const part *each = list->first; each != NULL; each = each->next)
+    for (const part *each = list->first; each != nullptr; each = each->next)
         place = copy_items(place, each->message, field);
     copy_items(place, last, field);
-    for (part *each = part_take(list); each != NULL; each = part_take(list))
+    for (part *each = part_take(list); each != nullptr; each = part_take(list))
         message_adopt(last, each->message);
     memcpy((char *)last + field->offset, &items, sizeof(items));
     memcpy((char *)last + field->count_offset, &count, sizeof(count));

@@ -5,7 +5,6 @@
 #ifndef PROBE_H
 #define PROBE_H
 
-#include <stdbool.h>
 #include <stddef.h>
 
 typedef enum probe_result {

@@ -39,7 +39,7 @@ zetcd_bytes zetcd_lock_key(const zetcd_lease *lease, zetcd_bytes name, char *roo
 {
     if (name.size > 0)
         memcpy(room, name.data, name.size);
-    uint64_t id = lease != NULL ? (uint64_t)zetcd_lease_id(lease) : 0;
+    uint64_t id = lease != nullptr ? (uint64_t)zetcd_lease_id(lease) : 0;
     int size = snprintf(room + name.size, ZETCD_LOCK_KEY_EXTRA, "/%" PRIx64, id);
     return (zetcd_bytes){room, name.size + (size_t)size};
 }
@@ -54,16 +54,16 @@ zetcd_compare zetcd_lock_is_owner(zetcd_bytes key, int64_t fencing_token)
 /** Initialize a contender for one API call. The caller must release it with retire(). */
 static bool contend(contender *self, zetcd *client, const zetcd_lease *lease, zetcd_bytes name, zetcd_error *error)
 {
-    *error = (zetcd_error){0};
+    *error = (zetcd_error){};
     if (!client_can_wait(client, error))
         return false;
     *self = (contender){.client = client, .room = malloc(2 * (name.size + ZETCD_LOCK_KEY_EXTRA))};
-    if (self->room == NULL) {
+    if (self->room == nullptr) {
         fail_memory(error);
         return false;
     }
     zetcd_bytes unused;
-    self->lease = lease != NULL ? lease_retain(lease) : NULL;
+    self->lease = lease != nullptr ? lease_retain(lease) : nullptr;
     self->key = zetcd_lock_key(lease, name, self->room);
     self->prefix = (zetcd_bytes){self->room, name.size + 1};
     zetcd_prefix(self->prefix, self->room + self->key.size + 1, &unused, &self->prefix_end);
@@ -72,7 +72,7 @@ static bool contend(contender *self, zetcd *client, const zetcd_lease *lease, ze
 
 static int retire(const contender *self, const zetcd_error *error)
 {
-    if (self->lease != NULL)
+    if (self->lease != nullptr)
         lease_release(self->lease);
     free(self->room);
     return error->number;
@@ -108,10 +108,10 @@ static zetcd_range_request oldest(const contender *self)
 static bool if_created_at(const contender *self, int64_t revision, zetcd_any operation, zetcd_error *error)
 {
     zetcd_compare is_own = zetcd_lock_is_owner(self->key, revision);
-    zetcd_txn_request request = {&is_own, 1, &operation, 1, NULL, 0};
-    zetcd_txn_response *response = NULL;
+    zetcd_txn_request request = {&is_own, 1, &operation, 1, nullptr, 0};
+    zetcd_txn_response *response = nullptr;
     transact(self, &request, &response, error);
-    bool is_done = response != NULL && response->succeeded;
+    bool is_done = response != nullptr && response->succeeded;
     zetcd_free(response);
     return is_done;
 }
@@ -161,16 +161,16 @@ static int enqueue(const contender *self, zetcd_bytes value, key_state *key, boo
     zetcd_any create[] = {{ZETCD_PUT_REQUEST, &put}, {ZETCD_RANGE_REQUEST, &first}};
     zetcd_any look[] = {{ZETCD_RANGE_REQUEST, &own}, {ZETCD_RANGE_REQUEST, &first}};
     zetcd_txn_request request = {&is_new, 1, create, 2, look, 2};
-    zetcd_txn_response *response = NULL;
+    zetcd_txn_response *response = nullptr;
     key->may_come_late = transact(self, &request, &response, error);
     if (error->number != 0)
         return error->number;
-    const zetcd_range_response *found[2] = {NULL, NULL};
+    const zetcd_range_response *found[2] = {nullptr, nullptr};
     for (size_t i = 0; i < 2 && i < response->responses_count; i++)
         if (response->responses[i].tag == ZETCD_RANGE_RESPONSE)
             found[i] = response->responses[i].message;
-    bool is_sound = found[1] != NULL && found[1]->kvs_count > 0 &&
-                    (response->succeeded || (found[0] != NULL && found[0]->kvs_count > 0));
+    bool is_sound = found[1] != nullptr && found[1]->kvs_count > 0 &&
+                    (response->succeeded || (found[0] != nullptr && found[0]->kvs_count > 0));
     if (!is_sound) {
         key->may_come_late = true;
         set_unknown(error, "the member answers a transaction with something else");
@@ -188,8 +188,8 @@ static int enqueue(const contender *self, zetcd_bytes value, key_state *key, boo
 /** Send a read whose failure makes the client switch members. A watch alone would stay at a member that is cut off. */
 static void probe_member(const contender *self, zetcd_bytes key)
 {
-    zetcd_range_response *found = NULL;
-    zetcd_error ignored = {0};
+    zetcd_range_response *found = nullptr;
+    zetcd_error ignored = {};
     zetcd_get(self->client, key, &found, &ignored);
     zetcd_free(found);
 }
@@ -199,20 +199,20 @@ static bool wait_event(
     const contender *self, zetcd_watch_create_request request, int64_t revision, int64_t until, zetcd_error *error)
 {
     request.start_revision = revision > 0 ? add(revision, 1) : 1;
-    zetcd_watch *watch = zetcd_watch_begin(self->client, &request, NULL, NULL, error);
-    bool has_event = false, is_over = watch == NULL;
+    zetcd_watch *watch = zetcd_watch_begin(self->client, &request, nullptr, nullptr, error);
+    bool has_event = false, is_over = watch == nullptr;
     int64_t probe_at = add(clock_ms(), PROBE_INTERVAL);
     while (!has_event && !is_over) {
         if (clock_ms() >= probe_at && add(clock_ms(), self->client->timeout_ms) < until) {
             probe_member(self, request.key);
             probe_at = add(clock_ms(), PROBE_INTERVAL);
         }
-        zetcd_watch_response *response = NULL;
+        zetcd_watch_response *response = nullptr;
         int64_t left = until == FAR ? LOOK_INTERVAL : earliest(until - clock_ms(), LOOK_INTERVAL);
         zetcd_watch_next(watch, left > 0 ? left : 0, &response, error);
         /* Treat a compaction as an event, because the compacted history may have contained one. */
-        has_event = error->number == ZETCD_ERROR_COMPACTED || (response != NULL && response->events_count > 0);
-        bool is_lost = self->lease != NULL && zetcd_lease_is_lost(self->lease);
+        has_event = error->number == ZETCD_ERROR_COMPACTED || (response != nullptr && response->events_count > 0);
+        bool is_lost = self->lease != nullptr && zetcd_lease_is_lost(self->lease);
         is_over = error->number != 0 || clock_ms() >= until || is_lost;
         zetcd_free(response);
     }
@@ -229,7 +229,7 @@ static int wait_turn(const contender *self, int64_t revision, int64_t until, zet
     older.sort_order = ZETCD_SORT_ORDER_DESCEND;
     older.max_create_revision = revision > 0 ? revision - 1 : 0;
     for (;;) {
-        zetcd_range_response *found = NULL;
+        zetcd_range_response *found = nullptr;
         if (zetcd_call_range(self->client, &older, &found, error) != 0)
             return error->number;
         bool is_first = found->kvs_count == 0;
@@ -244,7 +244,7 @@ static int wait_turn(const contender *self, int64_t revision, int64_t until, zet
 /** Verify that the contender's key still exists, since its lease may have expired during the wait. */
 static int check_own(const contender *self, int64_t revision, zetcd_error *error)
 {
-    zetcd_range_response *found = NULL;
+    zetcd_range_response *found = nullptr;
     if (zetcd_get(self->client, self->key, &found, error) != 0)
         return error->number;
     bool is_own = found->kvs_count > 0 && found->kvs[0].create_revision == revision;
@@ -270,7 +270,7 @@ static int take_claim(const contender *self, bool waits, int64_t until, zetcd_er
 /** Acquire the lock, or leave the queue on failure. Return the fencing token, or 0 on error. */
 static int64_t attempt(const contender *self, zetcd_bytes value, bool waits, int64_t until, zetcd_error *error)
 {
-    key_state key = {0};
+    key_state key = {};
     bool is_first = false;
     if (enqueue(self, value, &key, &is_first, error) == 0 && !is_first) {
         if (!waits)
@@ -293,15 +293,15 @@ static int64_t attempt(const contender *self, zetcd_bytes value, bool waits, int
 int zetcd_campaign(zetcd *client, const zetcd_lease *lease, zetcd_bytes name, zetcd_bytes value, int64_t timeout_ms,
     int64_t *fencing_token, zetcd_error *error)
 {
-    zetcd_error unseen = {0};
-    error = error != NULL ? error : &unseen;
+    zetcd_error unseen = {};
+    error = error != nullptr ? error : &unseen;
     int64_t until = timeout_ms < 0 ? FAR : add(clock_ms(), timeout_ms);
     contender self;
     if (!contend(&self, client, lease, name, error))
         return error->number;
     if (take_claim(&self, timeout_ms != 0, until, error) == 0) {
         int64_t token = attempt(&self, value, timeout_ms != 0, until, error);
-        if (error->number == 0 && fencing_token != NULL)
+        if (error->number == 0 && fencing_token != nullptr)
             *fencing_token = token;
     }
     return retire(&self, error);
@@ -310,7 +310,7 @@ int zetcd_campaign(zetcd *client, const zetcd_lease *lease, zetcd_bytes name, ze
 bool zetcd_lock_is_held(const zetcd_lease *lease, zetcd_bytes name, int64_t fencing_token)
 {
     char *room = malloc(name.size + ZETCD_LOCK_KEY_EXTRA);
-    bool is_held = room != NULL && claim_is_held(lease, zetcd_lock_key(lease, name, room), fencing_token);
+    bool is_held = room != nullptr && claim_is_held(lease, zetcd_lock_key(lease, name, room), fencing_token);
     free(room);
     return is_held;
 }
@@ -343,8 +343,8 @@ int zetcd_lock(zetcd *client, const zetcd_lease *lease, zetcd_bytes name, int64_
 
 int zetcd_resign(zetcd *client, const zetcd_lease *lease, zetcd_bytes name, int64_t fencing_token, zetcd_error *error)
 {
-    zetcd_error unseen = {0};
-    error = error != NULL ? error : &unseen;
+    zetcd_error unseen = {};
+    error = error != nullptr ? error : &unseen;
     contender self;
     if (!contend(&self, client, lease, name, error))
         return error->number;
@@ -360,8 +360,8 @@ int zetcd_unlock(zetcd *client, const zetcd_lease *lease, zetcd_bytes name, int6
 int zetcd_proclaim(zetcd *client, const zetcd_lease *lease, zetcd_bytes name, int64_t fencing_token, zetcd_bytes value,
     zetcd_error *error)
 {
-    zetcd_error unseen = {0};
-    error = error != NULL ? error : &unseen;
+    zetcd_error unseen = {};
+    error = error != nullptr ? error : &unseen;
     contender self;
     if (!contend(&self, client, lease, name, error))
         return error->number;
@@ -372,16 +372,16 @@ int zetcd_proclaim(zetcd *client, const zetcd_lease *lease, zetcd_bytes name, in
 
 int zetcd_leader(zetcd *client, zetcd_bytes name, zetcd_range_response **leader, zetcd_error *error)
 {
-    zetcd_error unseen = {0};
-    error = error != NULL ? error : &unseen;
-    *leader = NULL;
+    zetcd_error unseen = {};
+    error = error != nullptr ? error : &unseen;
+    *leader = nullptr;
     contender self;
-    if (!contend(&self, client, NULL, name, error))
+    if (!contend(&self, client, nullptr, name, error))
         return error->number;
     zetcd_range_request request = oldest(&self);
     if (zetcd_call_range(client, &request, leader, error) == 0 && (*leader)->kvs_count == 0) {
         zetcd_free(*leader);
-        *leader = NULL;
+        *leader = nullptr;
         set_error(error, ZETCD_ERROR_ELECTION_NO_LEADER, CODE_UNKNOWN, "election: no leader", "");
         error->is_retryable = true;
     }
@@ -396,7 +396,7 @@ static bool observe_once(
     const contender *self, int64_t known, int64_t until, zetcd_range_response **leader, zetcd_error *error)
 {
     zetcd_range_request request = oldest(self);
-    zetcd_range_response *found = NULL;
+    zetcd_range_response *found = nullptr;
     if (zetcd_call_range(self->client, &request, &found, error) != 0)
         return false;
     if (found->kvs_count > 0 && found->kvs[0].mod_revision != known) {
@@ -414,12 +414,12 @@ static bool observe_once(
 int zetcd_observe(zetcd *client, zetcd_bytes name, int64_t known, int64_t timeout_ms, zetcd_range_response **leader,
     zetcd_error *error)
 {
-    zetcd_error unseen = {0};
-    error = error != NULL ? error : &unseen;
+    zetcd_error unseen = {};
+    error = error != nullptr ? error : &unseen;
     int64_t until = timeout_ms < 0 ? FAR : add(clock_ms(), timeout_ms);
-    *leader = NULL;
+    *leader = nullptr;
     contender self;
-    if (!contend(&self, client, NULL, name, error))
+    if (!contend(&self, client, nullptr, name, error))
         return error->number;
     while (observe_once(&self, known, until, leader, error))
         continue;

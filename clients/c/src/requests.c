@@ -22,14 +22,14 @@ uint64_t call_begin(zetcd *client, int tag, const void *request, int64_t timeout
     zetcd_error *error)
 {
     const request_type *type = request_of_tag(tag);
-    if (type == NULL || request == NULL || done == NULL) {
+    if (type == nullptr || request == nullptr || done == nullptr) {
         fail_argument(error, "there is no such request");
         return 0;
     }
     call *made = calloc(1, sizeof(*made));
-    enum codec_result result = made != NULL ? encode_message(&made->body, type->request, request) : CODEC_NO_MEMORY;
+    enum codec_result result = made != nullptr ? encode_message(&made->body, type->request, request) : CODEC_NO_MEMORY;
     if (result != CODEC_OK) {
-        if (made != NULL)
+        if (made != nullptr)
             call_free(made);
         if (result == CODEC_NO_MEMORY)
             fail_memory(error);
@@ -73,12 +73,12 @@ void zetcd_cancel(zetcd *client, uint64_t number)
     call_list *lists[] = {&client->waiting, &client->held, &client->in_flight, &client->paused, &client->finished};
     for (size_t i = 0; i < sizeof(lists) / sizeof(*lists); i++) {
         call *each = lists[i]->first;
-        while (each != NULL && each->serial != number)
+        while (each != nullptr && each->serial != number)
             each = each->next;
-        if (each == NULL)
+        if (each == nullptr)
             continue;
         if (each->named.id != 0) {
-            transport_send(&client->transport, FRAME_CANCEL, each->named.id, 0, NULL, 0);
+            transport_send(&client->transport, FRAME_CANCEL, each->named.id, 0, nullptr, 0);
             fence_abandon(client, each);
             id_clear(client, &each->named);
         }
@@ -107,9 +107,9 @@ static void take_outcome(void *context, const zetcd_error *error, void *response
 
 int zetcd_call(zetcd *client, int tag, const void *request, void **response, zetcd_error *error)
 {
-    outcome taken = {0};
-    if (response != NULL)
-        *response = NULL;
+    outcome taken = {};
+    if (response != nullptr)
+        *response = nullptr;
     if (!client_can_wait(client, error))
         return ZETCD_ERROR_BUSY;
     if (submit(client, tag, request, 0, take_outcome, &taken, &taken.error) != 0) {
@@ -117,18 +117,18 @@ int zetcd_call(zetcd *client, int tag, const void *request, void **response, zet
         while (!taken.is_done)
             client_wait(client, FAR);
     }
-    if (response != NULL)
+    if (response != nullptr)
         *response = taken.response;
     else
         zetcd_free(taken.response);
-    if (error != NULL)
+    if (error != nullptr)
         *error = taken.error;
     return taken.error.number;
 }
 
 int zetcd_put(zetcd *client, zetcd_bytes key, zetcd_bytes value, zetcd_error *error)
 {
-    return zetcd_call_put(client, &(zetcd_put_request){.key = key, .value = value}, NULL, error);
+    return zetcd_call_put(client, &(zetcd_put_request){.key = key, .value = value}, nullptr, error);
 }
 
 int zetcd_get(zetcd *client, zetcd_bytes key, zetcd_range_response **found, zetcd_error *error)
@@ -139,11 +139,11 @@ int zetcd_get(zetcd *client, zetcd_bytes key, zetcd_range_response **found, zetc
 int zetcd_get_prefix(zetcd *client, zetcd_bytes prefix, zetcd_range_response **found, zetcd_error *error)
 {
     char *room = malloc(prefix.size + 1);
-    if (found != NULL)
-        *found = NULL;
-    if (room == NULL)
+    if (found != nullptr)
+        *found = nullptr;
+    if (room == nullptr)
         return fail_memory(error);
-    zetcd_range_request request = {0};
+    zetcd_range_request request = {};
     zetcd_prefix(prefix, room, &request.key, &request.range_end);
     int number = zetcd_call_range(client, &request, found, error);
     free(room);
@@ -152,10 +152,10 @@ int zetcd_get_prefix(zetcd *client, zetcd_bytes prefix, zetcd_range_response **f
 
 int zetcd_delete(zetcd *client, zetcd_bytes key, int64_t *deleted, zetcd_error *error)
 {
-    zetcd_delete_range_response *response = NULL;
+    zetcd_delete_range_response *response = nullptr;
     int number = zetcd_call_delete_range(client, &(zetcd_delete_range_request){.key = key}, &response, error);
-    if (deleted != NULL)
-        *deleted = response != NULL ? response->deleted : 0;
+    if (deleted != nullptr)
+        *deleted = response != nullptr ? response->deleted : 0;
     zetcd_free(response);
     return number;
 }

@@ -22,7 +22,7 @@ static void greet_next(zetcd *client)
     endpoint *member = &client->endpoints[self->position];
     self->deadline = add(client->now, client->options.connect_timeout_ms);
     transport_open(&self->transport, member->url, &member->trial, &client->options);
-    send_hello(client, &self->transport, NULL);
+    send_hello(client, &self->transport, nullptr);
 }
 
 void search_begin(zetcd *client)
@@ -44,7 +44,7 @@ void search_begin(zetcd *client)
 /** Return whether a frame is the WELCOME of a member that has a leader. */
 static bool is_better(const uint8_t *frame, size_t size)
 {
-    void *welcome = NULL;
+    void *welcome = nullptr;
     if (!has_header(frame, size) || frame[2] != FRAME_WELCOME ||
         decode_message(&type_welcome, frame + HEADER_BYTES, size - HEADER_BYTES, &welcome) != CODEC_OK)
         return false;
@@ -68,7 +68,7 @@ void search_step(zetcd *client)
         if (is_found) {
             end(self);
             session_move_to(client, self->position);
-        } else if (result != 0 || cause.reason != NULL || client->now >= self->deadline) {
+        } else if (result != 0 || cause.reason != nullptr || client->now >= self->deadline) {
             greet_next(client);
         } else {
             return;

@@ -35,9 +35,9 @@ int64_t random_pause(zetcd *client, int64_t first, int64_t longest, int attempts
 
 static bool send_on(transport *link, int frame, uint64_t id, const message_type *type, const void *message)
 {
-    buffer body = {0};
-    bool is_sent = encode_message(&body, type, message) == CODEC_OK &&
-                   transport_send(link, frame, id, 0, body.data, body.size);
+    buffer body = {};
+    bool is_sent =
+        encode_message(&body, type, message) == CODEC_OK && transport_send(link, frame, id, 0, body.data, body.size);
     free(body.data);
     return is_sent;
 }
@@ -52,7 +52,7 @@ void send_hello(const zetcd *client, transport *link, const char *token)
     static const int64_t minors[] = {0};
     static const zetcd_bytes features[] = {{"partial-range", 13}, {"fence", 5}, {"redirect", 8}};
     zetcd_client_hello hello = {
-        minors, 1, features, 3, zetcd_text(client->options.name), zetcd_text(token != NULL ? token : "")};
+        minors, 1, features, 3, zetcd_text(client->options.name), zetcd_text(token != nullptr ? token : "")};
     send_on(link, FRAME_HELLO, 0, &type_client_hello, &hello);
 }
 
@@ -97,7 +97,7 @@ void session_connect(zetcd *client)
     client->timer_at = add(client->now, client->options.connect_timeout_ms);
     endpoint *member = &client->endpoints[client->position];
     const char *problem = keys_load(&client->transport.keys, &client->options);
-    if (problem != NULL)
+    if (problem != nullptr)
         log_event(client, ZETCD_LOG_WARNING, "key file unreadable: error=%s", problem);
     transport_open(&client->transport, member->url, &member->trial, &client->options);
     send_hello(client, &client->transport, client->token);
@@ -206,9 +206,9 @@ static void log_in(zetcd *client)
     client->state = LOGGING_IN;
     client->login_id = ++client->last_id;
     client->timer_at = add(client->now, client->timeout_ms);
-    zetcd_authenticate_request request = {
-        zetcd_text(client->options.user), zetcd_text(client->options.password != NULL ? client->options.password : "")};
-    buffer body = {0};
+    zetcd_authenticate_request request = {zetcd_text(client->options.user),
+        zetcd_text(client->options.password != nullptr ? client->options.password : "")};
+    buffer body = {};
     if (encode_message(&body, &type_authenticate_request, &request) == CODEC_OK)
         transport_send(&client->transport, FRAME_REQ, client->login_id,
             (uint32_t)earliest(client->timeout_ms, UINT32_MAX), body.data, body.size);
@@ -223,23 +223,23 @@ void login_after(zetcd *client, uint64_t id)
 
 bool login_mends(const zetcd *client, const zetcd_error *error, int attempts)
 {
-    if (client->options.user == NULL || attempts >= LOGINS_MAX)
+    if (client->options.user == nullptr || attempts >= LOGINS_MAX)
         return false;
     /* If the client has a token, USER_EMPTY refers to a user name in the request, so logging in would not help. */
     return error->number == ZETCD_ERROR_INVALID_AUTH_TOKEN || error->number == ZETCD_ERROR_AUTH_OLD_REVISION ||
-           (error->number == ZETCD_ERROR_USER_EMPTY && client->token == NULL);
+           (error->number == ZETCD_ERROR_USER_EMPTY && client->token == nullptr);
 }
 
 static void set_token(zetcd *client, zetcd_bytes token)
 {
     free(client->token);
-    client->token = token.size > 0 ? strdup(token.data) : NULL;
+    client->token = token.size > 0 ? strdup(token.data) : nullptr;
 }
 
 static bool replace_text(const char **place, zetcd_bytes text)
 {
     char *copy = strdup(text.size > 0 ? text.data : "");
-    if (copy == NULL)
+    if (copy == nullptr)
         return false;
     free((void *)(uintptr_t)*place);
     *place = copy;
@@ -248,7 +248,7 @@ static bool replace_text(const char **place, zetcd_bytes text)
 
 bool login_adopt(zetcd *client, const buffer *request, const zetcd_authenticate_response *response)
 {
-    void *message = NULL;
+    void *message = nullptr;
     if (decode_message(&type_authenticate_request, request->data, request->size, &message) != CODEC_OK)
         return false;
     const zetcd_authenticate_request *login = message;
@@ -262,7 +262,7 @@ bool login_adopt(zetcd *client, const buffer *request, const zetcd_authenticate_
 
 static void on_token(zetcd *client, const uint8_t *body, size_t size)
 {
-    void *answer = NULL;
+    void *answer = nullptr;
     if (decode_message(&type_authenticate_response, body, size, &answer) != CODEC_OK) {
         session_lost(client, "it answers a log-in with what is no token");
         return;
@@ -322,7 +322,7 @@ static void on_welcome(zetcd *client, const zetcd_welcome *welcome)
     client->unavailable_count = 0;
     for (size_t i = 0; i < client->endpoints_count; i++)
         client->endpoints[i].is_refused = false;
-    if (client->options.user != NULL && client->token == NULL)
+    if (client->options.user != nullptr && client->token == nullptr)
         log_in(client);
     else
         serve(client);
@@ -334,10 +334,10 @@ static void on_error(zetcd *client, uint64_t id, const zetcd_error_body *body)
     int64_t retry = read_error(body, &error);
     named *found = id_find(client, id);
     if (id != 0 && error.number == ZETCD_ERROR_NOT_SUPPORTED_FOR_LEARNER && client->endpoints_count > 1)
-        calls_leave_learner(client, found != NULL && !found->is_watch ? (call *)found : NULL, &error);
-    else if (found != NULL && found->is_watch)
+        calls_leave_learner(client, found != nullptr && !found->is_watch ? (call *)found : nullptr, &error);
+    else if (found != nullptr && found->is_watch)
         stream_refused(client, (zetcd_watch *)found, &error);
-    else if (found != NULL)
+    else if (found != nullptr)
         call_refused(client, (call *)found, &error, retry);
     else if (client->state == LOGGING_IN && id == client->login_id)
         login_refused(client, &error, retry);
@@ -363,7 +363,7 @@ static void on_session_frame(zetcd *client, int kind, uint64_t id, const uint8_t
     const message_type *type = kind == FRAME_WELCOME ? &type_welcome
                                : kind == FRAME_ERR   ? &type_error_body
                                                      : &type_go_away;
-    void *message = NULL;
+    void *message = nullptr;
     if (decode_message(type, body, size, &message) != CODEC_OK) {
         session_lost(client, "it sent a frame that cannot be read");
         return;
@@ -381,9 +381,9 @@ static void on_answer(zetcd *client, int kind, uint64_t id, const uint8_t *body,
 {
     named *found = id_find(client, id);
     client->answers++;
-    if (kind == FRAME_WATCH && found != NULL && found->is_watch)
+    if (kind == FRAME_WATCH && found != nullptr && found->is_watch)
         stream_response(client, (zetcd_watch *)found, body, size);
-    else if (kind != FRAME_WATCH && found != NULL && !found->is_watch)
+    else if (kind != FRAME_WATCH && found != nullptr && !found->is_watch)
         call_answered(client, (call *)found, body, size, kind == FRAME_PARTIAL);
     else if (kind == FRAME_RES && client->state == LOGGING_IN && id == client->login_id)
         on_token(client, body, size);
@@ -414,7 +414,7 @@ void session_frame(zetcd *client, const uint8_t *frame, size_t size)
         on_session_frame(client, frame[2], id, body, size);
         break;
     case FRAME_PING:
-        transport_send(&client->transport, FRAME_PONG, id, 0, NULL, 0);
+        transport_send(&client->transport, FRAME_PONG, id, 0, nullptr, 0);
         break;
     case FRAME_REDIRECT:
         if (id == 0)
@@ -446,7 +446,7 @@ static void check_liveness(zetcd *client)
     if (silence >= client->dead_after) {
         session_lost(client, "it is silent");
     } else if (silence >= client->ping_interval) {
-        transport_send(&client->transport, FRAME_PING, 0, 0, NULL, 0);
+        transport_send(&client->transport, FRAME_PING, 0, 0, nullptr, 0);
         int64_t next = client->now + client->ping_interval;
         int64_t dead_at = client->received_at + client->dead_after;
         client->timer_at = next < dead_at ? next : dead_at;

@@ -28,9 +28,9 @@ static void wake(zetcd_watch *watch)
 bool streams_are_wanted(const zetcd *client)
 {
     const zetcd_watch *each = client->watches;
-    while (each != NULL && each->error.number != 0)
+    while (each != nullptr && each->error.number != 0)
         each = each->next;
-    return each != NULL;
+    return each != nullptr;
 }
 
 /** Mark the stream as closed and discard any incomplete response, which will be resent when the watch resumes. */
@@ -79,19 +79,19 @@ static void open_stream(zetcd_watch *watch)
 
 void streams_open(zetcd *client)
 {
-    for (zetcd_watch *each = client->watches; each != NULL; each = each->next)
+    for (zetcd_watch *each = client->watches; each != nullptr; each = each->next)
         open_stream(each);
 }
 
 void streams_session_ended(zetcd *client)
 {
-    for (zetcd_watch *each = client->watches; each != NULL; each = each->next)
+    for (zetcd_watch *each = client->watches; each != nullptr; each = each->next)
         suspend(each);
 }
 
 void streams_fail_all(zetcd *client, const zetcd_error *error)
 {
-    for (zetcd_watch *each = client->watches; each != NULL; each = each->next)
+    for (zetcd_watch *each = client->watches; each != nullptr; each = each->next)
         if (each->error.number == 0)
             end_watch(each, error);
 }
@@ -100,8 +100,8 @@ void streams_timer(zetcd *client)
 {
     if (client->now < client->progress_at)
         return;
-    client->progress_at = client->watches != NULL ? client->now + PROGRESS_INTERVAL : FAR;
-    for (zetcd_watch *each = client->watches; each != NULL; each = each->next) {
+    client->progress_at = client->watches != nullptr ? client->now + PROGRESS_INTERVAL : FAR;
+    for (zetcd_watch *each = client->watches; each != nullptr; each = each->next) {
         zetcd_watch_progress_request request = {each->named.id};
         if (each->named.id != 0 && each->sequence > 0 && !each->has_brought_events && each->unread.count == 0)
             send_message(client, FRAME_WATCH, each->named.id, &type_watch_progress_request, &request);
@@ -137,8 +137,8 @@ static zetcd_error error_of_cancel(const zetcd_watch_response *response)
     }
     const char *reason = response->cancel_reason.data;
     const char *status = strstr(reason, " desc = ");
-    reason = status != NULL ? status + strlen(" desc = ") : reason;
-    for (const known_error *each = known_errors; each->text != NULL; each++) {
+    reason = status != nullptr ? status + strlen(" desc = ") : reason;
+    for (const known_error *each = known_errors; each->text != nullptr; each++) {
         if (strcmp(each->text, reason) == 0) {
             set_error(&error, each->number, each->code, reason, "");
             return error;
@@ -194,7 +194,7 @@ static bool deliver(zetcd_watch *watch, zetcd_watch_response *response, size_t s
     if (response->fragment)
         return part_add(&watch->fragments, response, stream, 1, (int64_t)size);
     int64_t messages = 1, bytes = (int64_t)size;
-    for (const part *each = watch->fragments.first; each != NULL; each = each->next) {
+    for (const part *each = watch->fragments.first; each != nullptr; each = each->next) {
         messages++;
         bytes += each->bytes;
     }
@@ -218,7 +218,7 @@ static void canceled(zetcd *client, zetcd_watch *watch, const zetcd_watch_respon
 
 void stream_response(zetcd *client, zetcd_watch *watch, const uint8_t *body, size_t size)
 {
-    void *message = NULL;
+    void *message = nullptr;
     /* Once the credit is exhausted, the server may send only the remaining fragments of the current revision. */
     if (watch->fragments.count == 0 && (watch->credit_messages <= 0 || watch->credit_bytes <= 0)) {
         session_lost(client, "it sends more of a watch than it may");
@@ -263,7 +263,7 @@ void stream_response(zetcd *client, zetcd_watch *watch, const uint8_t *body, siz
 /** Make a deep copy of a request. */
 static enum codec_result copy_request(const zetcd_watch_create_request *request, void **copy)
 {
-    buffer body = {0};
+    buffer body = {};
     enum codec_result result = encode_message(&body, &type_watch_create_request, request);
     if (result == CODEC_OK)
         result = decode_message(&type_watch_create_request, body.data, body.size, copy);
@@ -274,19 +274,19 @@ static enum codec_result copy_request(const zetcd_watch_create_request *request,
 zetcd_watch *zetcd_watch_begin(zetcd *client, const zetcd_watch_create_request *request, zetcd_watch_ready *ready,
     void *context, zetcd_error *error)
 {
-    void *copy = NULL;
+    void *copy = nullptr;
     enum codec_result result = copy_request(request, &copy);
-    zetcd_watch *watch = result == CODEC_OK ? calloc(1, sizeof(*watch)) : NULL;
-    if (watch == NULL) {
+    zetcd_watch *watch = result == CODEC_OK ? calloc(1, sizeof(*watch)) : nullptr;
+    if (watch == nullptr) {
         zetcd_free(copy);
         if (result == CODEC_MALFORMED)
             fail_argument(error, "filters is NULL, and filters_count is not 0");
         else
             fail_memory(error);
-        return NULL;
+        return nullptr;
     }
-    if (error != NULL)
-        *error = (zetcd_error){0};
+    if (error != nullptr)
+        *error = (zetcd_error){};
     watch->request = copy;
     watch->named.is_watch = true;
     watch->client = client;
@@ -294,7 +294,7 @@ zetcd_watch *zetcd_watch_begin(zetcd *client, const zetcd_watch_create_request *
     watch->context = context;
     watch->next_revision = request->start_revision;
     watch->next = client->watches;
-    if (client->watches != NULL)
+    if (client->watches != nullptr)
         client->watches->previous = watch;
     client->watches = watch;
     client->watches_count++;
@@ -312,21 +312,21 @@ int64_t zetcd_watch_revision(const zetcd_watch *watch)
 zetcd_watch *zetcd_watch_open(zetcd *client, const zetcd_watch_create_request *request, zetcd_error *error)
 {
     if (!client_can_wait(client, error))
-        return NULL;
-    zetcd_watch *watch = zetcd_watch_begin(client, request, NULL, NULL, error);
+        return nullptr;
+    zetcd_watch *watch = zetcd_watch_begin(client, request, nullptr, nullptr, error);
     int64_t until = add(clock_ms(), client->timeout_ms);
-    while (watch != NULL && !watch->is_created && watch->error.number == 0) {
+    while (watch != nullptr && !watch->is_created && watch->error.number == 0) {
         client_wait(client, until);
         if (clock_ms() < until || watch->is_created || watch->error.number != 0)
             continue;
         set_timed_out(&watch->error, client->state == READY ? "" : client->last_error.text);
     }
-    if (watch == NULL || watch->is_created)
+    if (watch == nullptr || watch->is_created)
         return watch;
-    if (error != NULL)
+    if (error != nullptr)
         *error = watch->error;
     zetcd_watch_close(watch);
-    return NULL;
+    return nullptr;
 }
 
 /** Return consumed credit to the server once it reaches half of a stream's initial credit. */
@@ -349,8 +349,8 @@ static void grant(zetcd_watch *watch)
 static zetcd_watch_response *take(zetcd_watch *watch)
 {
     const part *taken = part_take(&watch->unread);
-    if (taken == NULL)
-        return NULL;
+    if (taken == nullptr)
+        return nullptr;
     if (taken->stream_id == watch->named.id)
         consume(watch, taken->messages, taken->bytes);
     open_stream(watch);
@@ -362,24 +362,24 @@ int zetcd_watch_next(zetcd_watch *watch, int64_t timeout_ms, zetcd_watch_respons
 {
     int64_t until = timeout_ms < 0 ? FAR : add(clock_ms(), timeout_ms);
     *response = take(watch);
-    if (*response == NULL && watch->error.number == 0 && !watch->client->is_stepping) {
+    if (*response == nullptr && watch->error.number == 0 && !watch->client->is_stepping) {
         zetcd_step(watch->client);
         *response = take(watch);
     }
-    while (*response == NULL && watch->error.number == 0 && clock_ms() < until) {
+    while (*response == nullptr && watch->error.number == 0 && clock_ms() < until) {
         if (!client_can_wait(watch->client, error))
             return ZETCD_ERROR_BUSY;
         client_wait(watch->client, until);
         *response = take(watch);
     }
-    if (error != NULL)
-        *error = *response == NULL ? watch->error : (zetcd_error){0};
-    return *response == NULL ? watch->error.number : 0;
+    if (error != nullptr)
+        *error = *response == nullptr ? watch->error : (zetcd_error){};
+    return *response == nullptr ? watch->error.number : 0;
 }
 
 void zetcd_watch_close(zetcd_watch *watch)
 {
-    if (watch == NULL)
+    if (watch == nullptr)
         return;
     zetcd *client = watch->client;
     if (watch->named.id != 0) {
@@ -388,14 +388,14 @@ void zetcd_watch_close(zetcd_watch *watch)
         client_hurry(client);
     }
     suspend(watch);
-    *(watch->previous != NULL ? &watch->previous->next : &client->watches) = watch->next;
+    *(watch->previous != nullptr ? &watch->previous->next : &client->watches) = watch->next;
     client->watches_count--;
-    if (watch->next != NULL)
+    if (watch->next != nullptr)
         watch->next->previous = watch->previous;
     zetcd_watch **woken = &client->woken;
-    while (*woken != NULL && *woken != watch)
+    while (*woken != nullptr && *woken != watch)
         woken = &(*woken)->next_woken;
-    if (*woken != NULL)
+    if (*woken != nullptr)
         *woken = watch->next_woken;
     parts_free(&watch->unread);
     zetcd_free(watch->request);

@@ -47,7 +47,7 @@ bool transport_init(transport *link, zetcd_error *error)
     link->context = zmq_ctx_new();
     link->poll_fd = epoll_create1(EPOLL_CLOEXEC);
     link->timer_fd = timerfd_create(CLOCK_MONOTONIC, TFD_NONBLOCK | TFD_CLOEXEC);
-    if (link->context != NULL && link->poll_fd >= 0 && link->timer_fd >= 0 && watch_fd(link, link->timer_fd))
+    if (link->context != nullptr && link->poll_fd >= 0 && link->timer_fd >= 0 && watch_fd(link, link->timer_fd))
         return true;
     set_not_connected(error, "no socket can be made", strerror(errno));
     return false;
@@ -56,7 +56,7 @@ bool transport_init(transport *link, zetcd_error *error)
 void transport_free(transport *link)
 {
     transport_shut(link, 50);
-    if (link->context != NULL)
+    if (link->context != nullptr)
         zmq_ctx_term(link->context);
     if (link->timer_fd >= 0)
         close(link->timer_fd);
@@ -102,7 +102,7 @@ static bool move_limit(transport *link)
 void transport_expect(transport *link, size_t requests, size_t watches)
 {
     int64_t owed = (int64_t)requests + (int64_t)watches * CREDIT_MESSAGES;
-    if (link->socket == NULL || owed <= link->owed_peak)
+    if (link->socket == nullptr || owed <= link->owed_peak)
         return;
     link->owed_peak = owed < OWED_FRAMES_MAX ? owed : OWED_FRAMES_MAX;
     move_limit(link);
@@ -120,7 +120,7 @@ static bool set_options(transport *link, const char *url, const zetcd_options *o
     /* The send queue needs no limit, because the server's cap on in-flight requests already bounds it. */
     bool is_set = set_int(socket, ZMQ_SNDHWM, 0) && move_limit(link) && set_int(socket, ZMQ_LINGER, 0) &&
                   set_int(socket, ZMQ_RECONNECT_IVL, NEVER_MS) && set_int(socket, ZMQ_TCP_KEEPALIVE, 1) &&
-                  set_int(socket, ZMQ_IPV6, strchr(url, '[') != NULL) &&
+                  set_int(socket, ZMQ_IPV6, strchr(url, '[') != nullptr) &&
                   zmq_setsockopt(socket, ZMQ_MAXMSGSIZE, &options->frame_bytes_max, sizeof(int64_t)) == 0;
     return is_set || fail(link, "a socket cannot be set up", zmq_strerror(zmq_errno()));
 }
@@ -130,7 +130,7 @@ static bool open_monitor(transport *link)
     char address[64];
     snprintf(address, sizeof(address), "inproc://monitor-%p-%u", (void *)link, ++link->number);
     return zmq_socket_monitor(link->socket, address, EVENTS) == 0 &&
-           (link->monitor = zmq_socket(link->context, ZMQ_PAIR)) != NULL && set_int(link->monitor, ZMQ_LINGER, 0) &&
+           (link->monitor = zmq_socket(link->context, ZMQ_PAIR)) != nullptr && set_int(link->monitor, ZMQ_LINGER, 0) &&
            zmq_connect(link->monitor, address) == 0 && watch_fd(link, fd_of(link->monitor)) &&
            watch_fd(link, fd_of(link->socket));
 }
@@ -144,7 +144,7 @@ void transport_open(transport *link, const char *url, key_trial *trial, const ze
     link->probe_at = clock_ms() + HANDSHAKE_TIME;
     link->frames_read = link->owed_peak = 0;
     link->socket = zmq_socket(link->context, ZMQ_DEALER);
-    if (link->socket == NULL || !open_monitor(link)) {
+    if (link->socket == nullptr || !open_monitor(link)) {
         fail(link, "no socket can be made", zmq_strerror(zmq_errno()));
         return;
     }
@@ -159,7 +159,7 @@ void transport_open(transport *link, const char *url, key_trial *trial, const ze
 static void close_socket(const transport *link, void *socket, int linger_ms)
 {
     /* Remove the descriptor from the epoll set now, because ZeroMQ closes it later in a background thread. */
-    epoll_ctl(link->poll_fd, EPOLL_CTL_DEL, fd_of(socket), NULL);
+    epoll_ctl(link->poll_fd, EPOLL_CTL_DEL, fd_of(socket), nullptr);
     set_int(socket, ZMQ_LINGER, linger_ms);
     zmq_close(socket);
 }
@@ -168,16 +168,16 @@ bool transport_begin_probe(transport *link)
 {
     void *socket = zmq_socket(link->context, ZMQ_STREAM);
     link->probe = (probe){.socket = socket};
-    return socket != NULL && set_int(socket, ZMQ_RECONNECT_IVL, NEVER_MS) &&
-           set_int(socket, ZMQ_IPV6, strchr(link->url, '[') != NULL) && watch_fd(link, fd_of(socket)) &&
+    return socket != nullptr && set_int(socket, ZMQ_RECONNECT_IVL, NEVER_MS) &&
+           set_int(socket, ZMQ_IPV6, strchr(link->url, '[') != nullptr) && watch_fd(link, fd_of(socket)) &&
            zmq_connect(socket, link->url) == 0;
 }
 
 void transport_end_probe(transport *link)
 {
-    if (link->probe.socket != NULL)
+    if (link->probe.socket != nullptr)
         close_socket(link, link->probe.socket, 0);
-    link->probe.socket = NULL;
+    link->probe.socket = nullptr;
     link->probe_at = FAR;
 }
 
@@ -185,13 +185,13 @@ void transport_shut(transport *link, int linger_ms)
 {
     transport_end_probe(link);
     link->failure[0] = 0;
-    if (link->socket != NULL)
-        zmq_socket_monitor(link->socket, NULL, 0);
-    if (link->monitor != NULL)
+    if (link->socket != nullptr)
+        zmq_socket_monitor(link->socket, nullptr, 0);
+    if (link->monitor != nullptr)
         close_socket(link, link->monitor, 0);
-    if (link->socket != NULL)
+    if (link->socket != nullptr)
         close_socket(link, link->socket, linger_ms);
-    link->socket = link->monitor = NULL;
+    link->socket = link->monitor = nullptr;
 }
 
 static void write_number(uint8_t *place, uint64_t value, int bytes)
@@ -202,7 +202,7 @@ static void write_number(uint8_t *place, uint64_t value, int bytes)
 
 bool transport_send(transport *link, int type, uint64_t id, uint32_t deadline_ms, const void *body, size_t size)
 {
-    if (link->socket == NULL || link->failure[0] != 0)
+    if (link->socket == nullptr || link->failure[0] != 0)
         return false;
     zmq_msg_t frame;
     if (zmq_msg_init_size(&frame, HEADER_BYTES + size) != 0)
@@ -227,7 +227,7 @@ bool transport_send(transport *link, int type, uint64_t id, uint32_t deadline_ms
 
 int transport_receive(transport *link, zmq_msg_t *frame)
 {
-    if (link->socket == NULL || zmq_msg_recv(frame, link->socket, ZMQ_DONTWAIT) < 0)
+    if (link->socket == nullptr || zmq_msg_recv(frame, link->socket, ZMQ_DONTWAIT) < 0)
         return 0;
     if (++link->frames_read % LIMIT_STEP == 0)
         move_limit(link);
@@ -242,7 +242,7 @@ bool transport_has_input(transport *link)
 {
     int events = 0;
     size_t size = sizeof(events);
-    return link->socket != NULL && zmq_getsockopt(link->socket, ZMQ_EVENTS, &events, &size) == 0 &&
+    return link->socket != nullptr && zmq_getsockopt(link->socket, ZMQ_EVENTS, &events, &size) == 0 &&
            (events & ZMQ_POLLIN) != 0;
 }
 
@@ -260,6 +260,6 @@ void transport_arm(transport *link, int64_t at, int64_t now)
         due.it_value.tv_sec = moment / 1000;
         due.it_value.tv_nsec = moment % 1000 * 1000000;
     }
-    if (timerfd_settime(link->timer_fd, TFD_TIMER_ABSTIME, &due, NULL) == 0)
+    if (timerfd_settime(link->timer_fd, TFD_TIMER_ABSTIME, &due, nullptr) == 0)
         link->armed_at = at;
 }

@@ -29,9 +29,19 @@ if(Python3_FOUND)
   add_test(NAME messages COMMAND ${Python3_EXECUTABLE} ${PROJECT_SOURCE_DIR}/tools/messages.py --check)
 endif()
 
-find_program(CPPCHECK cppcheck)
+# An older cppcheck accepts C23, but silently misses the errors that involve nullptr or constexpr.
+function(knows_c23 result program)
+  execute_process(COMMAND ${program} --version OUTPUT_VARIABLE version)
+  string(REGEX MATCH "[0-9.]+" version "${version}")
+  if(version VERSION_LESS 2.20)
+    set(${result} FALSE PARENT_SCOPE)
+  endif()
+endfunction()
+
+find_program(CPPCHECK cppcheck VALIDATOR knows_c23 NO_CACHE)
 if(CPPCHECK)
-  add_test(NAME cppcheck COMMAND ${CPPCHECK} --quiet --std=c11 --enable=warning,performance,portability
+  add_test(NAME cppcheck COMMAND ${CPPCHECK} --quiet --std=c23 --check-level=exhaustive
+    --enable=warning,performance,portability
     --inline-suppr --suppress=missingIncludeSystem --error-exitcode=1 --max-configs=1 -i ${PROJECT_SOURCE_DIR}/src/messages.c
     -I ${PROJECT_SOURCE_DIR}/include ${PROJECT_SOURCE_DIR}/src)
 endif()

@@ -24,7 +24,7 @@ void answer_error(long id, const zetcd_error *error)
 static void put_done(void *context, const zetcd_error *error, void *response)
 {
     const zetcd_put_response *answer = response;
-    if (answer != NULL)
+    if (answer != nullptr)
         printf("{\"id\": %ld, \"ok\": {\"revision\": \"%" PRId64 "\"}}\n", (long)(intptr_t)context,
             answer->header.revision);
     else
@@ -35,7 +35,7 @@ static void put_done(void *context, const zetcd_error *error, void *response)
 static void get_done(void *context, const zetcd_error *error, void *response)
 {
     const zetcd_range_response *found = response;
-    if (found == NULL) {
+    if (found == nullptr) {
         answer_error((long)(intptr_t)context, error);
         return;
     }
@@ -55,10 +55,10 @@ static void get_done(void *context, const zetcd_error *error, void *response)
 static void add_event(driver *self, const zetcd_event *event)
 {
     char *key = json_quoted(event->kv.key.data, event->kv.key.size);
-    size_t size = self->events != NULL ? strlen(self->events) : 0;
+    size_t size = self->events != nullptr ? strlen(self->events) : 0;
     size_t room = strlen(key) + 100;
     self->events = realloc(self->events, size + room);
-    if (self->events == NULL)
+    if (self->events == nullptr)
         abort();
     snprintf(self->events + size, room, "%s{\"type\": \"%s\", \"key\": %s, \"revision\": \"%" PRId64 "\"}",
         self->events_count > 0 ? ", " : "", event->type == ZETCD_EVENT_TYPE_DELETE ? "DELETE" : "PUT", key,
@@ -70,18 +70,18 @@ static void add_event(driver *self, const zetcd_event *event)
 /** Respond to any pending watch commands that can now be completed. */
 static void look_at_watch(driver *self)
 {
-    if (self->watch == NULL)
+    if (self->watch == nullptr)
         return;
-    zetcd_watch_response *response = NULL;
-    zetcd_error error = {0};
+    zetcd_watch_response *response = nullptr;
+    zetcd_error error = {};
     while (self->reading >= 0 && self->events_count < self->wanted) {
-        if (self->response != NULL && self->position < self->response->events_count) {
+        if (self->response != nullptr && self->position < self->response->events_count) {
             add_event(self, &self->response->events[self->position++]);
             continue;
         }
         zetcd_free(self->response);
         self->position = 0;
-        if (zetcd_watch_next(self->watch, 0, &self->response, &error) != 0 || self->response == NULL)
+        if (zetcd_watch_next(self->watch, 0, &self->response, &error) != 0 || self->response == nullptr)
             break;
     }
     if (self->opening >= 0 && zetcd_watch_revision(self->watch) > 0) {
@@ -97,7 +97,7 @@ static void look_at_watch(driver *self)
         else
             printf("{\"id\": %ld, \"ok\": {\"events\": [%s]}}\n", self->reading, self->events);
         free(self->events);
-        self->events = NULL;
+        self->events = nullptr;
         self->events_count = 0;
         self->reading = -1;
     }
@@ -115,23 +115,23 @@ static void shut(driver *self)
 static void open_client(driver *self, long id, const json *command)
 {
     char urls[4096] = "";
-    for (const json *each = json_get(command, "endpoints")->first; each != NULL; each = each->next) {
+    for (const json *each = json_get(command, "endpoints")->first; each != nullptr; each = each->next) {
         size_t size = strlen(urls);
         snprintf(urls + size, sizeof(urls) - size, "%s%s", size > 0 ? "," : "", each->text);
     }
     shut(self);
     zetcd_error error;
     zetcd_options options = {.timeout_ms = atol(json_text(command, "timeout_ms"))};
-    if (json_get(command, "user") != NULL) {
+    if (json_get(command, "user") != nullptr) {
         options.user = json_text(command, "user");
         options.password = json_text(command, "password");
     }
-    if (json_get(command, "server_keys_file") != NULL)
+    if (json_get(command, "server_keys_file") != nullptr)
         options.server_keys_file = json_text(command, "server_keys_file");
-    if (json_get(command, "key_file") != NULL)
+    if (json_get(command, "key_file") != nullptr)
         options.key_file = json_text(command, "key_file");
     self->client = zetcd_open(urls, &options, &error);
-    if (self->client != NULL)
+    if (self->client != nullptr)
         printf("{\"id\": %ld, \"ok\": {}}\n", id);
     else
         answer_error(id, &error);
@@ -143,7 +143,7 @@ static void command_of(driver *self, const json *command)
     long id = atol(json_text(command, "id"));
     void *context = (void *)(intptr_t)id;
     zetcd_bytes key = zetcd_text(json_text(command, "key"));
-    zetcd_error error = {0};
+    zetcd_error error = {};
     if (strcmp(does, "open") == 0) {
         open_client(self, id, command);
     } else if (strcmp(does, "close") == 0) {
@@ -155,7 +155,7 @@ static void command_of(driver *self, const json *command)
     } else if (strcmp(does, "authenticate") == 0) {
         zetcd_authenticate_request login = {
             zetcd_text(json_text(command, "user")), zetcd_text(json_text(command, "password"))};
-        if (zetcd_call_authenticate(self->client, &login, NULL, &error) == 0)
+        if (zetcd_call_authenticate(self->client, &login, nullptr, &error) == 0)
             printf("{\"id\": %ld, \"ok\": {}}\n", id);
     } else if (strcmp(does, "get") == 0) {
         zetcd_submit(
@@ -165,7 +165,7 @@ static void command_of(driver *self, const json *command)
         self->opening = id;
         zetcd_watch_create_request request = {
             .key = key, .start_revision = start, .need_leader = strcmp(json_text(command, "need_leader"), "true") == 0};
-        self->watch = zetcd_watch_begin(self->client, &request, NULL, NULL, &error);
+        self->watch = zetcd_watch_begin(self->client, &request, nullptr, nullptr, &error);
     } else if (strcmp(does, "has_fence") == 0) {
         printf("{\"id\": %ld, \"ok\": {\"fence\": %s}}\n", id, zetcd_has_fence(self->client) ? "true" : "false");
     } else if (strcmp(does, "events") == 0) {
@@ -182,11 +182,11 @@ static void command_of(driver *self, const json *command)
 static size_t read_lines(driver *self, char *input, size_t size)
 {
     char *begin = input, *end;
-    while ((end = memchr(begin, '\n', size - (size_t)(begin - input))) != NULL) {
+    while ((end = memchr(begin, '\n', size - (size_t)(begin - input))) != nullptr) {
         *end = 0;
         json *command = json_read(begin);
-        if (command != NULL && (self->client != NULL || strcmp(json_text(command, "do"), "open") == 0 ||
-                                   strcmp(json_text(command, "do"), "close") == 0))
+        if (command != nullptr && (self->client != nullptr || strcmp(json_text(command, "do"), "open") == 0 ||
+                                      strcmp(json_text(command, "do"), "close") == 0))
             command_of(self, command);
         json_free(command);
         begin = end + 1;
@@ -198,14 +198,14 @@ static size_t read_lines(driver *self, char *input, size_t size)
 
 int main(void)
 {
-    setvbuf(stdout, NULL, _IOLBF, 0);
+    setvbuf(stdout, nullptr, _IOLBF, 0);
     static char input[1 << 20];
     size_t size = 0;
     driver self = {.opening = -1, .reading = -1};
     turns_begin();
     for (;;) {
         struct pollfd waiting[] = {{.fd = STDIN_FILENO, .events = POLLIN},
-            {.fd = self.client != NULL ? zetcd_fd(self.client) : -1, .events = POLLIN}};
+            {.fd = self.client != nullptr ? zetcd_fd(self.client) : -1, .events = POLLIN}};
         poll(waiting, 2, -1);
         if (waiting[0].revents != 0) {
             ssize_t got = read(STDIN_FILENO, input + size, sizeof(input) - size);
@@ -213,7 +213,7 @@ int main(void)
                 break;
             size = read_lines(&self, input, size + (size_t)got);
         }
-        if (self.client != NULL) {
+        if (self.client != nullptr) {
             zetcd_step(self.client);
             look_at_watch(&self);
         }

@@ -28,7 +28,7 @@ typedef struct order {
 static acquired *find(const order *self)
 {
     acquired *each = self->driver->locks;
-    while (each != NULL && strcmp(each->handle, self->handle) != 0)
+    while (each != nullptr && strcmp(each->handle, self->handle) != 0)
         each = each->next;
     return each;
 }
@@ -45,16 +45,16 @@ static void finish(order *self, const zetcd_error *error)
 static void end_lease(driver *self, zetcd_error *error)
 {
     zetcd_lease *lease = self->lease;
-    self->lease = NULL;
+    self->lease = nullptr;
     zetcd_lease_end(self->client, lease, error);
-    for (acquired *each = self->locks; each != NULL; each = each->next)
-        each->lease = each->lease == lease ? NULL : each->lease;
+    for (acquired *each = self->locks; each != nullptr; each = each->next)
+        each->lease = each->lease == lease ? nullptr : each->lease;
 }
 
 static void run_end_lease(void *context)
 {
     order *self = context;
-    zetcd_error error = {0};
+    zetcd_error error = {};
     end_lease(self->driver, &error);
     finish(self, &error);
 }
@@ -62,8 +62,8 @@ static void run_end_lease(void *context)
 static void remember(const order *self, zetcd_lease *lease, int64_t token)
 {
     acquired *own = find(self);
-    if (own == NULL) {
-        if ((own = calloc(1, sizeof(*own))) == NULL)
+    if (own == nullptr) {
+        if ((own = calloc(1, sizeof(*own))) == nullptr)
             abort();
         memcpy(own->handle, self->handle, sizeof(own->handle));
         own->next = self->driver->locks;
@@ -77,12 +77,12 @@ static void run_lock(void *context)
 {
     order *self = context;
     driver *stage = self->driver;
-    zetcd_error error = {0};
+    zetcd_error error = {};
     int64_t token = 0;
     char key[TEXT_BYTES + ZETCD_LOCK_KEY_EXTRA];
-    if (stage->lease != NULL && zetcd_lease_is_lost(stage->lease))
-        end_lease(stage, NULL);
-    if (stage->lease == NULL && (stage->lease = zetcd_lease_keep(stage->client, self->ttl, &error)) == NULL) {
+    if (stage->lease != nullptr && zetcd_lease_is_lost(stage->lease))
+        end_lease(stage, nullptr);
+    if (stage->lease == nullptr && (stage->lease = zetcd_lease_keep(stage->client, self->ttl, &error)) == nullptr) {
         finish(self, &error);
         return;
     }
@@ -103,9 +103,9 @@ static void run_lock(void *context)
 static void run_unlock(void *context)
 {
     order *self = context;
-    zetcd_error error = {0};
+    zetcd_error error = {};
     const acquired *own = find(self);
-    if (own != NULL && own->lease != NULL)
+    if (own != nullptr && own->lease != nullptr)
         zetcd_unlock(self->driver->client, own->lease, zetcd_text(self->key), own->token, &error);
     finish(self, &error);
 }
@@ -114,21 +114,21 @@ static void answer_is_held(order *self)
 {
     const acquired *own = find(self);
     bool is_held =
-        own != NULL && own->lease != NULL && zetcd_lock_is_held(own->lease, zetcd_text(self->key), own->token);
+        own != nullptr && own->lease != nullptr && zetcd_lock_is_held(own->lease, zetcd_text(self->key), own->token);
     printf("{\"id\": %ld, \"ok\": {\"held\": %s}}\n", self->id, is_held ? "true" : "false");
     free(self);
 }
 
 static int64_t number_or(const json *command, const char *name, int64_t otherwise)
 {
-    return json_get(command, name) != NULL ? atoll(json_text(command, name)) : otherwise;
+    return json_get(command, name) != nullptr ? atoll(json_text(command, name)) : otherwise;
 }
 
 void locks_command(driver *self, const json *command)
 {
     const char *does = json_text(command, "do");
     order *made = calloc(1, sizeof(*made));
-    if (made == NULL)
+    if (made == nullptr)
         abort();
     made->driver = self;
     made->id = atol(json_text(command, "id"));
@@ -151,12 +151,12 @@ void locks_command(driver *self, const json *command)
 void locks_shut(driver *self)
 {
     turns_abandon();
-    if (self->lease != NULL) {
+    if (self->lease != nullptr) {
         /* Use a minimal timeout, because the test server stops responding once the dialogue has finished. */
         zetcd_set_timeout(self->client, 1);
-        end_lease(self, NULL);
+        end_lease(self, nullptr);
     }
-    while (self->locks != NULL) {
+    while (self->locks != nullptr) {
         acquired *each = self->locks;
         self->locks = each->next;
         free(each);

@@ -52,15 +52,15 @@ static bool survives(const message_type *type, const uint8_t *body, size_t size)
 {
     /* Allocate the exact size so that a sanitizer detects even a one-byte overrun. */
     uint8_t *exact = malloc(size > 0 ? size : 1);
-    if (exact == NULL)
+    if (exact == nullptr)
         abort();
     memcpy(exact, body, size);
-    void *message = NULL, *again = NULL;
+    void *message = nullptr, *again = nullptr;
     bool is_read = decode_message(type, exact, size, &message) == CODEC_OK;
     free(exact);
     if (!is_read)
-        return message == NULL;
-    buffer out = {0};
+        return message == nullptr;
+    buffer out = {};
     bool is_good =
         encode_message(&out, type, message) == CODEC_OK && decode_message(type, out.data, out.size, &again) == CODEC_OK;
     free(out.data);
@@ -75,7 +75,7 @@ static size_t body_of(const json *vector, uint8_t *body)
     size_t size = 0;
     for (hex += strlen(hex) > 32 ? 32 : strlen(hex); *hex != 0 && size < BODY_MAX; hex += 2) {
         char digits[3] = {hex[0], hex[1], 0};
-        body[size++] = (uint8_t)strtoul(digits, NULL, 16);
+        body[size++] = (uint8_t)strtoul(digits, nullptr, 16);
     }
     return size;
 }
@@ -83,23 +83,23 @@ static size_t body_of(const json *vector, uint8_t *body)
 int main(int count, char **arguments)
 {
     char *text = read_file(count > 1 ? arguments[1] : "codec.json");
-    uint64_t seed = count > 2 ? strtoull(arguments[2], NULL, 10) : 1;
+    uint64_t seed = count > 2 ? strtoull(arguments[2], nullptr, 10) : 1;
     long rounds = count > 3 ? atol(arguments[3]) : 50000;
     json *file = json_read(text);
     const json *first = json_get(file, "vectors")->first;
     const json *each = first;
     state = seed;
     long failed = 0, types = 0;
-    while (message_types[types] != NULL)
+    while (message_types[types] != nullptr)
         types++;
-    for (long i = 0; i < rounds && failed == 0; i++, each = each->next != NULL ? each->next : first) {
+    for (long i = 0; i < rounds && failed == 0; i++, each = each->next != nullptr ? each->next : first) {
         uint8_t body[BODY_MAX + 1];
         size_t size = change(body, body_of(each, body));
-        const message_type *type = NULL;
+        const message_type *type = nullptr;
         for (long j = 0; j < types; j++)
             if (strcmp(message_types[j]->name, json_text(each, "message")) == 0)
                 type = message_types[j];
-        if (type == NULL || pick(8) == 0)
+        if (type == nullptr || pick(8) == 0)
             type = message_types[pick((uint32_t)types)];
         if (!survives(type, body, size)) {
             fprintf(stderr, "seed %llu, round %ld: %s\n", (unsigned long long)seed, i, type->name);

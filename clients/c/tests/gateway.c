@@ -37,12 +37,12 @@ static size_t spoil(gateway *self, uint8_t *frame, size_t size)
 static void answer(
     gateway *self, zmq_msg_t *to, const uint8_t *frame, int kind, const message_type *type, const void *message)
 {
-    buffer body = {0};
-    if (type != NULL && encode_message(&body, type, message) != CODEC_OK)
+    buffer body = {};
+    if (type != nullptr && encode_message(&body, type, message) != CODEC_OK)
         abort();
     size_t size = HEADER_BYTES + body.size;
     uint8_t *out = calloc(1, size + 1);
-    if (out == NULL)
+    if (out == nullptr)
         abort();
     memcpy(out, frame, 12);
     out[2] = (uint8_t)kind;
@@ -78,7 +78,7 @@ static void serve(gateway *self, zmq_msg_t *to, const uint8_t *frame, size_t siz
             .fence_secret = self->fence_secret};
         answer(self, to, frame, FRAME_WELCOME, &type_welcome, &welcome);
     } else if (frame[2] == FRAME_PING) {
-        answer(self, to, frame, FRAME_PONG, NULL, NULL);
+        answer(self, to, frame, FRAME_PONG, nullptr, nullptr);
     } else if (frame[2] == FRAME_REQ && tag == ZETCD_AUTHENTICATE_REQUEST) {
         self->wants_user = false;
         zetcd_authenticate_response done = {header, text};
@@ -97,7 +97,7 @@ static void serve(gateway *self, zmq_msg_t *to, const uint8_t *frame, size_t siz
         answer(self, to, frame, FRAME_PARTIAL, &type_range_response, &found);
         answer(self, to, frame, FRAME_RES, &type_range_response, &found);
     } else if (frame[2] == FRAME_WATCH && tag == ZETCD_WATCH_CREATE_REQUEST) {
-        const zetcd_event event = {ZETCD_EVENT_TYPE_PUT, kv, NULL};
+        const zetcd_event event = {ZETCD_EVENT_TYPE_PUT, kv, nullptr};
         zetcd_watch_response response = {.header = header, .sequence = 1, .created = true};
         answer(self, to, frame, FRAME_WATCH, &type_watch_response, &response);
         response = (zetcd_watch_response){header, 2, 0, false, false, 0, {"", 0}, true, &event, 1};
@@ -127,7 +127,7 @@ static void *work(void *context)
         zmq_msg_close(&from);
         zmq_msg_close(&frame);
     }
-    return NULL;
+    return nullptr;
 }
 
 void gateway_start(gateway *self)
@@ -143,7 +143,7 @@ void gateway_start(gateway *self)
     }
     if (zmq_bind(self->socket, "tcp://127.0.0.1:*") != 0 ||
         zmq_getsockopt(self->socket, ZMQ_LAST_ENDPOINT, self->url, &size) != 0 ||
-        pthread_create(&self->thread, NULL, work, self) != 0) {
+        pthread_create(&self->thread, nullptr, work, self) != 0) {
         perror("the gateway cannot listen");
         exit(1);
     }
@@ -152,7 +152,7 @@ void gateway_start(gateway *self)
 void gateway_stop(gateway *self)
 {
     atomic_store(&self->is_ending, true);
-    pthread_join(self->thread, NULL);
+    pthread_join(self->thread, nullptr);
     zmq_close(self->socket);
     zmq_ctx_term(self->context);
 }

@@ -14,7 +14,7 @@ static void skip_space(const char **in)
 
 static void *checked(void *memory)
 {
-    if (memory == NULL)
+    if (memory == nullptr)
         abort();
     return memory;
 }
@@ -44,13 +44,13 @@ static char *read_text(const char **in)
             continue;
         }
         static const char names[] = "nrtbf", values[] = "\n\r\t\b\f";
-        const char *found = next[1] != 0 ? strchr(names, next[1]) : NULL;
+        const char *found = next[1] != 0 ? strchr(names, next[1]) : nullptr;
         if (next[1] == 'u' && strspn(next + 2, "0123456789abcdefABCDEF") >= 4) {
             char digits[5] = {next[2], next[3], next[4], next[5], 0};
-            out = put_point(out, (unsigned)strtoul(digits, NULL, 16));
+            out = put_point(out, (unsigned)strtoul(digits, nullptr, 16));
             next += 6;
         } else if (next[1] != 0) {
-            *out++ = found != NULL ? values[found - names] : next[1];
+            *out++ = found != nullptr ? values[found - names] : next[1];
             next += 2;
         } else {
             next++;
@@ -65,7 +65,7 @@ static bool read_inside(json *value, const char **in, char end, int depth)
 {
     json **last = &value->first;
     for ((*in)++, skip_space(in); **in != end; skip_space(in)) {
-        char *name = NULL;
+        char *name = nullptr;
         if (end == '}') {
             if (**in != '"')
                 return false;
@@ -74,7 +74,7 @@ static bool read_inside(json *value, const char **in, char end, int depth)
             *in += **in == ':';
         }
         json *each = read_value(in, depth + 1);
-        if (each == NULL) {
+        if (each == nullptr) {
             free(name);
             return false;
         }
@@ -111,7 +111,7 @@ static json *read_value(const char **in, int depth)
     if (is_read)
         return value;
     json_free(value);
-    return NULL;
+    return nullptr;
 }
 
 json *json_read(const char *text)
@@ -121,7 +121,7 @@ json *json_read(const char *text)
 
 void json_free(json *value)
 {
-    while (value != NULL) {
+    while (value != nullptr) {
         json *next = value->next;
         json_free(value->first);
         free(value->name);
@@ -133,8 +133,8 @@ void json_free(json *value)
 
 const json *json_get(const json *object, const char *name)
 {
-    const json *each = object != NULL ? object->first : NULL;
-    while (each != NULL && (each->name == NULL || strcmp(each->name, name) != 0))
+    const json *each = object != nullptr ? object->first : nullptr;
+    while (each != nullptr && (each->name == nullptr || strcmp(each->name, name) != 0))
         each = each->next;
     return each;
 }
@@ -142,13 +142,13 @@ const json *json_get(const json *object, const char *name)
 const char *json_text(const json *object, const char *name)
 {
     const json *found = json_get(object, name);
-    return found != NULL && found->text != NULL ? found->text : "";
+    return found != nullptr && found->text != nullptr ? found->text : "";
 }
 
 size_t json_count(const json *value)
 {
     size_t count = 0;
-    for (const json *each = value->first; each != NULL; each = each->next)
+    for (const json *each = value->first; each != nullptr; each = each->next)
         count++;
     return count;
 }
@@ -171,11 +171,11 @@ char *json_quoted(const char *data, size_t size)
 char *read_file(const char *path)
 {
     FILE *file = fopen(path, "rb");
-    if (file == NULL) {
+    if (file == nullptr) {
         perror(path);
         exit(1);
     }
-    char *text = NULL;
+    char *text = nullptr;
     size_t size = 0, got = 1;
     while (got > 0) {
         text = checked(realloc(text, size + 65537));

@@ -2,7 +2,6 @@
 #ifndef JSON_H
 #define JSON_H
 
-#include <stdbool.h>
 #include <stddef.h>
 
 enum json_kind { JSON_NULL, JSON_BOOL, JSON_NUMBER, JSON_TEXT, JSON_ARRAY, JSON_OBJECT };

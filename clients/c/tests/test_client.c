@@ -23,13 +23,13 @@ static const zetcd_bytes KEY = {"a", 1}, VALUE = {"1", 1};
 
 static void test_calls(void)
 {
-    gateway server = {0};
+    gateway server = {};
     gateway_start(&server);
     zetcd_error error;
-    zetcd *client = zetcd_open(server.url, NULL, &error);
-    zetcd_range_response *found = NULL;
+    zetcd *client = zetcd_open(server.url, nullptr, &error);
+    zetcd_range_response *found = nullptr;
     check(zetcd_put(client, KEY, VALUE, &error) == 0, "a put");
-    check(zetcd_get(client, KEY, &found, NULL) == 0 && found->kvs_count == 2, "a get in two parts");
+    check(zetcd_get(client, KEY, &found, nullptr) == 0 && found->kvs_count == 2, "a get in two parts");
     zetcd_free(found);
     char *large = calloc(1, 2000);
     check(zetcd_put(client, KEY, (zetcd_bytes){large, 2000}, &error) == ZETCD_ERROR_REQUEST_TOO_LARGE &&
@@ -37,19 +37,18 @@ static void test_calls(void)
         "a put that is too large is not sent");
     free(large);
     zetcd_user_get_request unsound = {.name = {"\xff", 1}};
-    check(zetcd_call_user_get(client, &unsound, NULL, &error) == ZETCD_ERROR_INVALID_ARGUMENT,
+    check(zetcd_call_user_get(client, &unsound, nullptr, &error) == ZETCD_ERROR_INVALID_ARGUMENT,
         "a text that is not UTF-8 is refused");
     zetcd_set_timeout(client, 50);
-    check(zetcd_delete(client, KEY, NULL, &error) == ZETCD_ERROR_UNKNOWN_OUTCOME && error.may_have_happened,
+    check(zetcd_delete(client, KEY, nullptr, &error) == ZETCD_ERROR_UNKNOWN_OUTCOME && error.may_have_happened,
         "a deletion without an answer may have happened");
     check(atomic_load(&server.puts) == 1, "one put was sent");
     zetcd_close(client);
     gateway_stop(&server);
 }
 
-static void never_done(void *context, const zetcd_error *error, void *response)
+static void never_done(void *, const zetcd_error *, void *)
 {
-    (void)context, (void)error, (void)response;
     check(false, "a cancelled call has no callback");
 }
 
@@ -59,16 +58,16 @@ static void test_cancel(void)
     gateway server = {.fence_secret = {"secret", 6}};
     gateway_start(&server);
     zetcd_error error;
-    zetcd *client = zetcd_open(server.url, &(zetcd_options){.timeout_ms = 60000}, NULL);
+    zetcd *client = zetcd_open(server.url, &(zetcd_options){.timeout_ms = 60000}, nullptr);
     zetcd_delete_range_request deletion = {.key = KEY};
-    uint64_t number = zetcd_submit(client, ZETCD_DELETE_RANGE_REQUEST, &deletion, 0, never_done, NULL, NULL);
+    uint64_t number = zetcd_submit(client, ZETCD_DELETE_RANGE_REQUEST, &deletion, 0, never_done, nullptr, nullptr);
     zetcd_range_request stale = {.key = KEY, .serializable = true};
-    check(zetcd_call_range(client, &stale, NULL, &error) == 0, "the deletion is sent");
+    check(zetcd_call_range(client, &stale, nullptr, &error) == 0, "the deletion is sent");
     zetcd_cancel(client, number);
-    check(zetcd_call_range(client, &stale, NULL, &error) == 0, "a serializable read does not wait for the fence");
+    check(zetcd_call_range(client, &stale, nullptr, &error) == 0, "a serializable read does not wait for the fence");
     zetcd_set_timeout(client, 50);
     check(zetcd_put(client, KEY, VALUE, &error) != 0 && !error.may_have_happened &&
-              strstr(error.text, "not fenced yet") != NULL,
+              strstr(error.text, "not fenced yet") != nullptr,
         "a put waits for the fence of a cancelled write");
     zetcd_close(client);
     gateway_stop(&server);
@@ -76,15 +75,15 @@ static void test_cancel(void)
 
 static void test_watch(void)
 {
-    gateway server = {0};
+    gateway server = {};
     gateway_start(&server);
-    zetcd *client = zetcd_open(server.url, NULL, NULL);
-    zetcd_watch_response *response = NULL;
-    zetcd_watch *watch = zetcd_watch_open(client, &(zetcd_watch_create_request){.key = KEY}, NULL);
-    check(watch != NULL && zetcd_watch_revision(watch) == 7, "a watch");
-    check(zetcd_watch_next(watch, -1, &response, NULL) == 0 && response->events_count == 2, "events in two parts");
+    zetcd *client = zetcd_open(server.url, nullptr, nullptr);
+    zetcd_watch_response *response = nullptr;
+    zetcd_watch *watch = zetcd_watch_open(client, &(zetcd_watch_create_request){.key = KEY}, nullptr);
+    check(watch != nullptr && zetcd_watch_revision(watch) == 7, "a watch");
+    check(zetcd_watch_next(watch, -1, &response, nullptr) == 0 && response->events_count == 2, "events in two parts");
     zetcd_free(response);
-    check(zetcd_watch_next(watch, 0, &response, NULL) == 0 && response == NULL, "no more events");
+    check(zetcd_watch_next(watch, 0, &response, nullptr) == 0 && response == nullptr, "no more events");
     zetcd_close(client); /* The watch ends with it. */
     gateway_stop(&server);
 }
@@ -93,8 +92,8 @@ static void test_flood(void)
 {
     gateway server = {.flood = 3000};
     gateway_start(&server);
-    zetcd *client = zetcd_open(server.url, NULL, NULL);
-    zetcd_watch *watch = zetcd_watch_open(client, &(zetcd_watch_create_request){.key = KEY}, NULL);
+    zetcd *client = zetcd_open(server.url, nullptr, nullptr);
+    zetcd_watch *watch = zetcd_watch_open(client, &(zetcd_watch_create_request){.key = KEY}, nullptr);
     while (client->connection < 2)
         client_wait(client, FAR);
     check(watch->unread.count > 0 && watch->unread.count <= CREDIT_MESSAGES, "nobody keeps more than was granted");
@@ -109,37 +108,37 @@ static void wait_inside(void *context, const zetcd_error *error, void *response)
     check(error->number == 0 && zetcd_put(*client, KEY, VALUE, &inner) == ZETCD_ERROR_BUSY, "a callback cannot wait");
     zetcd_free(response);
     zetcd_close(*client);
-    *client = NULL;
+    *client = nullptr;
 }
 
 static void test_callback(void)
 {
-    gateway server = {0};
+    gateway server = {};
     gateway_start(&server);
-    zetcd *client = zetcd_open(server.url, NULL, NULL);
+    zetcd *client = zetcd_open(server.url, nullptr, nullptr);
     zetcd_put_request put = {.key = KEY};
-    zetcd_submit(client, ZETCD_PUT_REQUEST, &put, 0, wait_inside, &client, NULL);
-    while (client != NULL)
+    zetcd_submit(client, ZETCD_PUT_REQUEST, &put, 0, wait_inside, &client, nullptr);
+    while (client != nullptr)
         zetcd_step(client);
     gateway_stop(&server);
 }
 
 static void test_options(void)
 {
-    gateway server = {0};
+    gateway server = {};
     gateway_start(&server);
     zetcd_error error;
-    check(zetcd_open(server.url, &(zetcd_options){.key_file = "ann.key"}, &error) == NULL &&
-              strstr(error.text, "server_keys_file") != NULL,
+    check(zetcd_open(server.url, &(zetcd_options){.key_file = "ann.key"}, &error) == nullptr &&
+              strstr(error.text, "server_keys_file") != nullptr,
         "a key that would not encrypt is refused");
-    check(zetcd_open(server.url, &(zetcd_options){.password = "secret"}, &error) == NULL &&
+    check(zetcd_open(server.url, &(zetcd_options){.password = "secret"}, &error) == nullptr &&
               error.number == ZETCD_ERROR_INVALID_ARGUMENT,
         "a password without a user is refused");
-    zetcd *client = zetcd_open(server.url, &(zetcd_options){.timeout_ms = -1}, NULL);
+    zetcd *client = zetcd_open(server.url, &(zetcd_options){.timeout_ms = -1}, nullptr);
     check(client->timeout_ms == FAR && zetcd_put(client, KEY, VALUE, &error) == 0, "-1 means no limit");
     zetcd_set_timeout(client, 50);
     zetcd_delete_range_request deletion = {.key = KEY};
-    zetcd_submit(client, ZETCD_DELETE_RANGE_REQUEST, &deletion, -1, never_done, NULL, NULL);
+    zetcd_submit(client, ZETCD_DELETE_RANGE_REQUEST, &deletion, -1, never_done, nullptr, nullptr);
     check(client->waiting.first->deadline == FAR, "also for a single call");
     zetcd_close(client);
     gateway_stop(&server);
@@ -149,13 +148,13 @@ static void test_login(void)
 {
     gateway server = {.wants_user = true};
     gateway_start(&server);
-    zetcd *stranger = zetcd_open(server.url, NULL, NULL);
+    zetcd *stranger = zetcd_open(server.url, nullptr, nullptr);
     zetcd_error error;
     check(zetcd_put(stranger, KEY, VALUE, &error) == ZETCD_ERROR_INVALID_AUTH_TOKEN && !error.is_retryable,
         "who has no password is refused");
     zetcd_close(stranger);
     zetcd_options options = {.user = "ann", .password = "secret", .token = "old"};
-    zetcd *client = zetcd_open(server.url, &options, NULL);
+    zetcd *client = zetcd_open(server.url, &options, nullptr);
     check(zetcd_put(client, KEY, VALUE, &error) == 0, "a put after a token has ended");
     zetcd_close(client);
     gateway_stop(&server);
@@ -164,7 +163,7 @@ static void test_login(void)
 static void write_keys(const char *path, const char *first, const char *second)
 {
     FILE *file = fopen(path, "w");
-    if (file == NULL)
+    if (file == nullptr)
         exit(1);
     fprintf(file, "# members\ncurve-public %s old\ncurve-public %s new\n", first, second);
     fclose(file);
@@ -179,7 +178,7 @@ static void test_keys(void)
 {
     char path[] = "/tmp/libzetcd-keys-XXXXXX", public[41], other[41], unused[41];
     close(mkstemp(path));
-    gateway server = {0};
+    gateway server = {};
     zmq_curve_keypair(public, server.secret);
     zmq_curve_keypair(other, unused);
     gateway_start(&server);
@@ -197,7 +196,7 @@ static void test_keys(void)
               !error.is_retryable && zetcd_last_connect_failure(client) == ZETCD_CONNECT_FAILURE_KEYS_REFUSED,
         "a client without keys is told that it needs some");
     zetcd_close(client);
-    check(zetcd_open(server.url, &(zetcd_options){.server_keys_file = "/"}, &error) == NULL, "a file without keys");
+    check(zetcd_open(server.url, &(zetcd_options){.server_keys_file = "/"}, &error) == nullptr, "a file without keys");
     gateway_stop(&server);
 }
 
@@ -209,16 +208,16 @@ static void count_losses(void *context, enum zetcd_log_level level, const char *
 
 static void test_lost_lease(void)
 {
-    gateway server = {0};
+    gateway server = {};
     gateway_start(&server);
     atomic_int losses = 0;
-    zetcd *client = zetcd_open(server.url, &(zetcd_options){.timeout_ms = 60000}, NULL);
+    zetcd *client = zetcd_open(server.url, &(zetcd_options){.timeout_ms = 60000}, nullptr);
     zetcd_set_log(client, count_losses, &losses);
-    zetcd_lease *lease = zetcd_lease_keep(client, 1, NULL);
+    zetcd_lease *lease = zetcd_lease_keep(client, 1, nullptr);
     for (int64_t deadline = clock_ms() + 60000; atomic_load(&losses) == 0 && clock_ms() < deadline;)
-        zmq_poll(NULL, 0, 10);
-    check(lease != NULL && zetcd_lease_is_lost(lease), "a lease that is not renewed is lost");
-    zetcd_lease_end(client, lease, NULL);
+        zmq_poll(nullptr, 0, 10);
+    check(lease != nullptr && zetcd_lease_is_lost(lease), "a lease that is not renewed is lost");
+    zetcd_lease_end(client, lease, nullptr);
     check(atomic_load(&losses) == 1, "the loss is logged once");
     zetcd_close(client);
     gateway_stop(&server);
@@ -236,25 +235,25 @@ static int64_t queue_room(const zetcd *client)
 static void test_queue(void)
 {
     enum { WATCHES = 40 };
-    gateway server = {0};
+    gateway server = {};
     gateway_start(&server);
-    zetcd *client = zetcd_open(server.url, &(zetcd_options){.timeout_ms = 60000}, NULL);
+    zetcd *client = zetcd_open(server.url, &(zetcd_options){.timeout_ms = 60000}, nullptr);
     const zetcd_watch_create_request request = {.key = KEY};
     zetcd_error error;
     check(zetcd_put(client, KEY, VALUE, &error) == 0, "a session opens");
     for (int i = 0; i < WATCHES; i++)
-        zetcd_watch_close(zetcd_watch_begin(client, &request, NULL, NULL, NULL));
+        zetcd_watch_close(zetcd_watch_begin(client, &request, nullptr, nullptr, nullptr));
     check(queue_room(client) >= 4096 && queue_room(client) <= 16384, "closed watches take no room");
     zetcd_watch *watches[WATCHES];
     for (int i = 0; i < WATCHES; i++)
-        watches[i] = zetcd_watch_begin(client, &request, NULL, NULL, NULL);
+        watches[i] = zetcd_watch_begin(client, &request, nullptr, nullptr, nullptr);
     check(queue_room(client) > (int64_t)WATCHES * CREDIT_MESSAGES, "the credit of open watches has room");
     for (int i = 0; i < WATCHES; i++)
         zetcd_watch_close(watches[i]);
     uint64_t connection = client->connection;
     client->transport.frames_read = (2000000000 / 4096 + 1) * 4096 - 1;
     for (int i = 0; i < 2; i++) {
-        zetcd_range_response *found = NULL;
+        zetcd_range_response *found = nullptr;
         check(zetcd_get(client, KEY, &found, &error) == 0, "a read outlives the last frame of a connection");
         zetcd_free(found);
     }
@@ -268,20 +267,21 @@ static void test_madness(uint64_t seed)
 {
     gateway server = {.chance = seed};
     gateway_start(&server);
-    zetcd *client = zetcd_open(server.url, &(zetcd_options){.timeout_ms = 100}, NULL);
+    zetcd *client = zetcd_open(server.url, &(zetcd_options){.timeout_ms = 100}, nullptr);
     int calls = 60, done = 0;
-    zetcd_watch *watch = zetcd_watch_begin(client, &(zetcd_watch_create_request){.key = KEY}, NULL, NULL, NULL);
+    zetcd_watch *watch =
+        zetcd_watch_begin(client, &(zetcd_watch_create_request){.key = KEY}, nullptr, nullptr, nullptr);
     for (int i = 0; i < calls; i++) {
-        zetcd_range_response *found = NULL;
+        zetcd_range_response *found = nullptr;
         zetcd_error error;
         done += zetcd_put(client, KEY, VALUE, &error) == 0;
-        check(zetcd_get(client, KEY, &found, &error) == 0 || (found == NULL && !error.may_have_happened),
+        check(zetcd_get(client, KEY, &found, &error) == 0 || (found == nullptr && !error.may_have_happened),
             "a read that fails changes nothing");
         zetcd_free(found);
-        zetcd_watch_response *news = NULL;
-        if (watch != NULL && zetcd_watch_next(watch, 0, &news, &error) != 0) {
+        zetcd_watch_response *news = nullptr;
+        if (watch != nullptr && zetcd_watch_next(watch, 0, &news, &error) != 0) {
             zetcd_watch_close(watch);
-            watch = zetcd_watch_begin(client, &(zetcd_watch_create_request){.key = KEY}, NULL, NULL, NULL);
+            watch = zetcd_watch_begin(client, &(zetcd_watch_create_request){.key = KEY}, nullptr, nullptr, nullptr);
         }
         zetcd_free(news);
     }
@@ -303,6 +303,6 @@ int main(int count, char **arguments)
     test_login();
     test_keys();
     test_lost_lease();
-    test_madness(count > 1 ? strtoull(arguments[1], NULL, 10) : 1);
+    test_madness(count > 1 ? strtoull(arguments[1], nullptr, 10) : 1);
     return failed > 0;
 }

@@ -12,7 +12,7 @@ static size_t from_hex(const char *text, uint8_t *bytes)
     size_t size = strlen(text) / 2;
     for (size_t i = 0; i < size; i++) {
         char digits[3] = {text[2 * i], text[2 * i + 1], 0};
-        bytes[i] = (uint8_t)strtoul(digits, NULL, 16);
+        bytes[i] = (uint8_t)strtoul(digits, nullptr, 16);
     }
     return size;
 }
@@ -20,7 +20,7 @@ static size_t from_hex(const char *text, uint8_t *bytes)
 static bool is_hex(const void *data, size_t size, const char *hex)
 {
     uint8_t *bytes = malloc(strlen(hex) / 2 + 1);
-    bool is_same = bytes != NULL && from_hex(hex, bytes) == size && memcmp(data, bytes, size) == 0;
+    bool is_same = bytes != nullptr && from_hex(hex, bytes) == size && memcmp(data, bytes, size) == 0;
     free(bytes);
     return is_same;
 }
@@ -43,7 +43,7 @@ static bool is_number(const char *place, bool is_signed, const json *expected)
         snprintf(text, sizeof(text), "%" PRId64, *(const int64_t *)(const void *)place);
     else
         snprintf(text, sizeof(text), "%" PRIu64, *(const uint64_t *)(const void *)place);
-    return wanted != NULL && strcmp(text, wanted) == 0;
+    return wanted != nullptr && strcmp(text, wanted) == 0;
 }
 
 static bool is_value(const message_field *field, const char *place, const json *expected)
@@ -77,12 +77,12 @@ static bool is_field(const message_field *field, const char *message, const json
     const char *items;
     memcpy(&items, message + field->offset, sizeof(items));
     if (field->shape == SHAPE_NULLABLE)
-        return items == NULL ? expected->kind == JSON_NULL : is_value(field, items, expected);
+        return items == nullptr ? expected->kind == JSON_NULL : is_value(field, items, expected);
     size_t count;
     memcpy(&count, message + field->count_offset, sizeof(count));
     if (expected->kind != JSON_ARRAY || json_count(expected) != count)
         return false;
-    for (const json *each = expected->first; each != NULL; each = each->next, items += size_of_value(field))
+    for (const json *each = expected->first; each != nullptr; each = each->next, items += size_of_value(field))
         if (!is_value(field, items, each))
             return false;
     return true;
@@ -92,12 +92,12 @@ static bool is_field(const message_field *field, const char *message, const json
 static bool is_message(const message_type *type, const char *message, const json *expected)
 {
     const json *each = expected->first;
-    if (type->tag != 0 && each != NULL) {
+    if (type->tag != 0 && each != nullptr) {
         if (atoi(each->text) != type->tag)
             return false;
         each = each->next;
     }
-    for (size_t i = 0; i < type->fields_count && each != NULL; i++, each = each->next) {
+    for (size_t i = 0; i < type->fields_count && each != nullptr; i++, each = each->next) {
         if (!is_field(&type->fields[i], message, each)) {
             fprintf(stderr, "%s.%s differs\n", type->name, type->fields[i].name);
             return false;
@@ -109,7 +109,7 @@ static bool is_message(const message_type *type, const char *message, const json
 static const message_type *type_of_name(const char *name)
 {
     const message_type *const *each = message_types;
-    while (*each != NULL && strcmp((*each)->name, name) != 0)
+    while (*each != nullptr && strcmp((*each)->name, name) != 0)
         each++;
     return *each;
 }
@@ -120,24 +120,24 @@ static bool is_read(const json *vector)
     const json *expected = json_get(vector, "body");
     uint8_t *frame = malloc(strlen(hex) / 2 + 1);
     const message_type *type = type_of_name(json_text(vector, "message"));
-    if (frame == NULL || type == NULL || expected == NULL) {
+    if (frame == nullptr || type == nullptr || expected == nullptr) {
         free(frame);
         const json *name = json_get(vector, "message");
-        return name != NULL && name->kind == JSON_NULL; /* Nothing is behind the header of such a frame. */
+        return name != nullptr && name->kind == JSON_NULL; /* Nothing is behind the header of such a frame. */
     }
     size_t size = from_hex(hex, frame) - HEADER_BYTES;
-    void *message = NULL;
+    void *message = nullptr;
     bool is_good =
         decode_message(type, frame + HEADER_BYTES, size, &message) == CODEC_OK && is_message(type, message, expected);
-    buffer again = {0};
+    buffer again = {};
     bool is_canonical = *json_text(vector, "canonical") == 't';
     const char *wanted = is_canonical ? hex + 2 * HEADER_BYTES : json_text(vector, "canonical_body");
     is_good = is_good && encode_message(&again, type, message) == CODEC_OK && is_hex(again.data, again.size, wanted);
     free(again.data);
     /* A truncated body must always be rejected. */
     for (size_t cut = 0; is_good && cut < size; cut++) {
-        void *part = NULL;
-        is_good = decode_message(type, frame + HEADER_BYTES, cut, &part) == CODEC_MALFORMED && part == NULL;
+        void *part = nullptr;
+        is_good = decode_message(type, frame + HEADER_BYTES, cut, &part) == CODEC_MALFORMED && part == nullptr;
     }
     zetcd_free(message);
     free(frame);
@@ -149,10 +149,10 @@ static bool is_refused(const json *vector)
     const char *hex = json_text(vector, "frame");
     const message_type *type = type_of_name(json_text(vector, "message"));
     uint8_t *frame = malloc(strlen(hex) / 2 + 1);
-    if (frame == NULL)
+    if (frame == nullptr)
         return false;
     size_t size = from_hex(hex, frame);
-    void *message = NULL;
+    void *message = nullptr;
     bool is_bad = !has_header(frame, size) ||
                   decode_message(type, frame + HEADER_BYTES, size - HEADER_BYTES, &message) == CODEC_MALFORMED;
     zetcd_free(message);
@@ -163,7 +163,7 @@ static bool is_refused(const json *vector)
 static bool all_pass(const json *vectors, bool (*passes)(const json *))
 {
     int failed = 0, read = 0;
-    for (const json *each = vectors != NULL ? vectors->first : NULL; each != NULL; each = each->next, read++) {
+    for (const json *each = vectors != nullptr ? vectors->first : nullptr; each != nullptr; each = each->next, read++) {
         if (!passes(each)) {
             fprintf(stderr, "wrong: %s\n", json_text(each, "name"));
             failed++;

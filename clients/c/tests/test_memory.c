@@ -18,7 +18,7 @@ void *__wrap_realloc(void *memory, size_t size);
 char *__wrap_strdup(const char *text);
 
 /** Counts down this thread's allocations to the one that will fail. 0 disables failure injection. */
-static _Thread_local int countdown;
+static thread_local int countdown;
 
 static bool fails(void)
 {
@@ -27,22 +27,22 @@ static bool fails(void)
 
 void *__wrap_malloc(size_t size)
 {
-    return fails() ? NULL : __real_malloc(size);
+    return fails() ? nullptr : __real_malloc(size);
 }
 
 void *__wrap_calloc(size_t count, size_t size)
 {
-    return fails() ? NULL : __real_calloc(count, size);
+    return fails() ? nullptr : __real_calloc(count, size);
 }
 
 void *__wrap_realloc(void *memory, size_t size)
 {
-    return fails() ? NULL : __real_realloc(memory, size);
+    return fails() ? nullptr : __real_realloc(memory, size);
 }
 
 char *__wrap_strdup(const char *text)
 {
-    return fails() ? NULL : __real_strdup(text);
+    return fails() ? nullptr : __real_strdup(text);
 }
 
 /** Exercise a client and return whether every failure was reported correctly. */
@@ -50,18 +50,18 @@ static bool use(const char *url)
 {
     const zetcd_bytes key = {"a", 1};
     const zetcd_options options = {.timeout_ms = 300, .connect_timeout_ms = 100, .user = "ann", .password = "secret"};
-    zetcd_error error = {0};
-    zetcd_range_response *found = NULL;
-    zetcd_watch_response *news = NULL;
+    zetcd_error error = {};
+    zetcd_range_response *found = nullptr;
+    zetcd_watch_response *news = nullptr;
     zetcd *client = zetcd_open(url, &options, &error);
-    if (client == NULL)
+    if (client == nullptr)
         return error.number == ZETCD_ERROR_NO_MEMORY;
     bool is_right = zetcd_put(client, key, key, &error) == error.number;
-    is_right &= (zetcd_get_prefix(client, key, &found, &error) == 0) == (found != NULL);
+    is_right &= (zetcd_get_prefix(client, key, &found, &error) == 0) == (found != nullptr);
     zetcd_free(found);
     zetcd_watch *watch = zetcd_watch_open(client, &(zetcd_watch_create_request){.key = key}, &error);
-    is_right &= (watch == NULL) == (error.number != 0);
-    if (watch != NULL)
+    is_right &= (watch == nullptr) == (error.number != 0);
+    if (watch != nullptr)
         is_right &= zetcd_watch_next(watch, 300, &news, &error) == error.number;
     zetcd_free(news);
     zetcd_watch_close(watch);
@@ -71,7 +71,7 @@ static bool use(const char *url)
 
 int main(void)
 {
-    gateway server = {0};
+    gateway server = {};
     gateway_start(&server);
     int failed = 0, number = 0, misses = 0;
     do {

@@ -17,8 +17,8 @@ static void check(bool is_right, const char *what, const zetcd_error *error)
 
 static void try_keys(zetcd *client)
 {
-    zetcd_error error = {0};
-    zetcd_range_response *found = NULL;
+    zetcd_error error = {};
+    zetcd_range_response *found = nullptr;
     int64_t deleted = 0;
     check(zetcd_put(client, zetcd_text("/libzetcd/a"), zetcd_text("1"), &error) == 0, "put", &error);
     check(zetcd_get_prefix(client, zetcd_text("/libzetcd/"), &found, &error) == 0 && found->kvs_count == 1 &&
@@ -32,7 +32,7 @@ static void try_keys(zetcd *client)
     zetcd_put_request put = {.key = zetcd_text("/libzetcd/a"), .value = zetcd_text("2"), .prev_kv = true};
     zetcd_any then[] = {{ZETCD_PUT_REQUEST, &put}};
     zetcd_txn_request txn = {.compare = &is_one, .compare_count = 1, .success = then, .success_count = 1};
-    zetcd_txn_response *done = NULL;
+    zetcd_txn_response *done = nullptr;
     check(zetcd_call_txn(client, &txn, &done, &error) == 0 && done->succeeded && done->responses_count == 1,
         "transaction", &error);
     zetcd_free(done);
@@ -44,20 +44,20 @@ static void try_keys(zetcd *client)
 
 static void try_watch(zetcd *client, zetcd *other)
 {
-    zetcd_error error = {0};
-    zetcd_watch_response *response = NULL;
+    zetcd_error error = {};
+    zetcd_watch_response *response = nullptr;
     zetcd_watch *watch =
         zetcd_watch_open(client, &(zetcd_watch_create_request){.key = zetcd_text("/libzetcd/w")}, &error);
-    check(watch != NULL && zetcd_watch_revision(watch) > 0, "watch", &error);
-    if (watch == NULL)
+    check(watch != nullptr && zetcd_watch_revision(watch) > 0, "watch", &error);
+    if (watch == nullptr)
         return;
     zetcd_put(other, zetcd_text("/libzetcd/w"), zetcd_text("1"), &error);
-    check(zetcd_watch_next(watch, 5000, &response, &error) == 0 && response != NULL && response->events_count == 1 &&
+    check(zetcd_watch_next(watch, 5000, &response, &error) == 0 && response != nullptr && response->events_count == 1 &&
               response->events[0].type == ZETCD_EVENT_TYPE_PUT,
         "event of a put", &error);
     zetcd_free(response);
-    zetcd_delete(other, zetcd_text("/libzetcd/w"), NULL, &error);
-    check(zetcd_watch_next(watch, 5000, &response, &error) == 0 && response != NULL && response->events_count == 1 &&
+    zetcd_delete(other, zetcd_text("/libzetcd/w"), nullptr, &error);
+    check(zetcd_watch_next(watch, 5000, &response, &error) == 0 && response != nullptr && response->events_count == 1 &&
               response->events[0].type == ZETCD_EVENT_TYPE_DELETE,
         "event of a deletion", &error);
     zetcd_free(response);
@@ -66,13 +66,13 @@ static void try_watch(zetcd *client, zetcd *other)
 
 static void try_lock(zetcd *client, zetcd *other)
 {
-    zetcd_error error = {0};
+    zetcd_error error = {};
     int64_t first = 0, second = 0;
     zetcd_bytes name = zetcd_text("/libzetcd/lock");
-    zetcd_range_response *leader = NULL;
+    zetcd_range_response *leader = nullptr;
     zetcd_lease *one = zetcd_lease_keep(client, 10, &error), *two = zetcd_lease_keep(other, 10, &error);
-    check(one != NULL && two != NULL && !zetcd_lease_is_lost(one), "leases", &error);
-    if (one == NULL || two == NULL)
+    check(one != nullptr && two != nullptr && !zetcd_lease_is_lost(one), "leases", &error);
+    if (one == nullptr || two == nullptr)
         return;
     check(zetcd_lock(client, one, name, -1, &first, &error) == 0 && first > 0, "lock", &error);
     check(zetcd_lock(other, two, name, 0, &second, &error) == ZETCD_ERROR_DEADLINE_EXCEEDED, "lock that is taken",
@@ -95,9 +95,9 @@ static bool is_owner(zetcd *client, const zetcd_lease *lease, zetcd_bytes name, 
 {
     char room[64];
     zetcd_compare condition = zetcd_lock_is_owner(zetcd_lock_key(lease, name, room), token);
-    zetcd_txn_response *done = NULL;
-    zetcd_call_txn(client, &(zetcd_txn_request){.compare = &condition, .compare_count = 1}, &done, NULL);
-    bool has_succeeded = done != NULL && done->succeeded;
+    zetcd_txn_response *done = nullptr;
+    zetcd_call_txn(client, &(zetcd_txn_request){.compare = &condition, .compare_count = 1}, &done, nullptr);
+    bool has_succeeded = done != nullptr && done->succeeded;
     zetcd_free(done);
     return has_succeeded;
 }
@@ -105,21 +105,21 @@ static bool is_owner(zetcd *client, const zetcd_lease *lease, zetcd_bytes name, 
 /** Return the mod revision of the leader's key if it differs from known, or 0 otherwise. */
 static int64_t observe(zetcd *client, zetcd_bytes name, int64_t known, int64_t timeout_ms, zetcd_error *error)
 {
-    zetcd_range_response *leader = NULL;
+    zetcd_range_response *leader = nullptr;
     zetcd_observe(client, name, known, timeout_ms, &leader, error);
-    int64_t revision = leader != NULL ? leader->kvs[0].mod_revision : 0;
+    int64_t revision = leader != nullptr ? leader->kvs[0].mod_revision : 0;
     zetcd_free(leader);
     return revision;
 }
 
 static void try_release(zetcd *client, const char *endpoints)
 {
-    zetcd_error error = {0};
+    zetcd_error error = {};
     int64_t first = 0, second = 0;
     zetcd_bytes name = zetcd_text("/libzetcd/release");
     zetcd_lease *one = zetcd_lease_keep(client, 600, &error), *two = zetcd_lease_keep(client, 600, &error);
-    check(one != NULL && two != NULL, "leases", &error);
-    if (one == NULL || two == NULL)
+    check(one != nullptr && two != nullptr, "leases", &error);
+    if (one == nullptr || two == nullptr)
         return;
     check(!is_owner(client, one, name, 0), "no owner before the lock", &error);
     check(zetcd_lock(client, one, name, -1, &first, &error) == 0 && zetcd_lock_is_held(one, name, first) &&
@@ -146,9 +146,9 @@ int main(int count, char **arguments)
 {
     zetcd_error error;
     const char *endpoints = count > 1 ? arguments[1] : "tcp://127.0.0.1:2382";
-    zetcd *client = zetcd_open(endpoints, NULL, &error), *other = zetcd_open(endpoints, NULL, &error);
-    check(client != NULL && other != NULL, "two clients", &error);
-    if (client != NULL && other != NULL) {
+    zetcd *client = zetcd_open(endpoints, nullptr, &error), *other = zetcd_open(endpoints, nullptr, &error);
+    check(client != nullptr && other != nullptr, "two clients", &error);
+    if (client != nullptr && other != nullptr) {
         try_keys(client);
         try_watch(client, other);
         try_lock(client, other);

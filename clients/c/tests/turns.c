@@ -3,7 +3,6 @@
 
 #include <poll.h>
 #include <pthread.h>
-#include <stdbool.h>
 #include <stdlib.h>
 #include <unistd.h>
 
@@ -23,13 +22,13 @@ static pthread_mutex_t turn = PTHREAD_MUTEX_INITIALIZER;
 static int generation;
 static int jobs_count;
 /** False in lease threads, which use their own clients. */
-static _Thread_local bool takes_turns;
-static _Thread_local const job *own_job;
+static thread_local bool takes_turns;
+static thread_local const job *own_job;
 
 static void take_turn(void)
 {
     pthread_mutex_lock(&turn);
-    if (own_job == NULL || own_job->generation == generation)
+    if (own_job == nullptr || own_job->generation == generation)
         return;
     pthread_mutex_unlock(&turn);
     for (;;)
@@ -61,18 +60,18 @@ static void *run(void *context)
     jobs_count--;
     pthread_mutex_unlock(&turn);
     free(context);
-    return NULL;
+    return nullptr;
 }
 
 void turns_spawn(void (*function)(void *), void *argument)
 {
     pthread_t thread;
     job *made = malloc(sizeof(*made));
-    if (made == NULL)
+    if (made == nullptr)
         abort();
     *made = (job){function, argument, generation};
     jobs_count++;
-    if (pthread_create(&thread, NULL, run, made) != 0 || pthread_detach(thread) != 0)
+    if (pthread_create(&thread, nullptr, run, made) != 0 || pthread_detach(thread) != 0)
         abort();
 }
 

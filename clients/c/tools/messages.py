@@ -36,11 +36,11 @@ SCALARS = {
     "bin": "zetcd_bytes",
 }
 FIELD = """#define FIELD(message, name, need, kind, shape, type) \\
-    {#name, kind, shape, need, offsetof(message, name), 0, type, NULL}
+    {#name, kind, shape, need, offsetof(message, name), 0, type, nullptr}
 #define ARRAY(message, name, need, kind, type) \\
-    {#name, kind, SHAPE_ARRAY, need, offsetof(message, name), offsetof(message, name##_count), type, NULL}
+    {#name, kind, SHAPE_ARRAY, need, offsetof(message, name), offsetof(message, name##_count), type, nullptr}
 #define ARRAY_OF_ANY(message, name, need, kind, ...) \\
-    {#name, kind, SHAPE_ARRAY, need, offsetof(message, name), offsetof(message, name##_count), NULL, \\
+    {#name, kind, SHAPE_ARRAY, need, offsetof(message, name), offsetof(message, name##_count), nullptr, \\
         (const int[]){__VA_ARGS__, 0}}
 
 """
@@ -73,14 +73,14 @@ def c_type(name: str) -> str:
 def element(kind: object) -> tuple[str, str, str]:
     """Return the C type, the codec kind and the nested type reference for a single value."""
     if isinstance(kind, str):
-        return SCALARS[kind], f"KIND_{kind.upper()}", "NULL"
+        return SCALARS[kind], f"KIND_{kind.upper()}", "nullptr"
     ((shape, inner),) = kind.items()
     if shape == "enum":
-        return "int64_t", "KIND_INT", "NULL"
+        return "int64_t", "KIND_INT", "nullptr"
     if shape == "message":
         return c_type(inner), "KIND_MESSAGE", f"&type_{snake(inner)}"
     if inner == ["int", "bin"]:
-        return "zetcd_operand", "KIND_OPERAND", "NULL"
+        return "zetcd_operand", "KIND_OPERAND", "nullptr"
     tags = ", ".join(str(MESSAGES[each["message"]]["tag"]) for each in inner)
     return "zetcd_any", "KIND_ANY", tags
 
@@ -214,7 +214,7 @@ def table(name: str) -> str:
         rows += f"    {macro}({c_type(name)}, {field['name']}, {need}, {kind}, {reference}),\n"
     tag, count = MESSAGES[name]["tag"] or 0, len(MESSAGES[name]["fields"])
     fields = f"static const message_field fields_{snake(name)}[] = {{\n{rows}}};\n" if rows else ""
-    where = f"fields_{snake(name)}" if rows else "NULL"
+    where = f"fields_{snake(name)}" if rows else "nullptr"
     return (
         f"{fields}const message_type type_{snake(name)} = "
         f'{{"{name}", {tag}, sizeof({c_type(name)}), {where}, {count}}};\n\n'
@@ -225,15 +225,15 @@ def source() -> str:
     """Return the contents of src/messages.c."""
     out = NOTE + '#include "messages.h"\n\n' + FIELD + "".join(map(table, MESSAGES))
     out += "const message_type *const message_types[] = {\n"
-    out += "".join(f"    &type_{snake(name)},\n" for name in MESSAGES) + "    NULL,\n};\n\n"
+    out += "".join(f"    &type_{snake(name)},\n" for name in MESSAGES) + "    nullptr,\n};\n\n"
     out += "const request_type request_types[] = {\n"
     for each in SCHEMA["requests"]:
         names = f"&type_{snake(each['request'])}, &type_{snake(each['response'])}"
         out += f"    {{{names}, {REPEAT[each['repeat']]}}},\n"
-    out += "    {NULL, NULL, REPEAT_NEVER},\n};\n\nconst known_error known_errors[] = {\n"
+    out += "    {nullptr, nullptr, REPEAT_NEVER},\n};\n\nconst known_error known_errors[] = {\n"
     for error in SCHEMA["errors"]:
         out += f"    {{{error['number']}, {error['code']}, {json.dumps(error['text'])}}},\n"
-    return out + "    {0, 0, NULL},\n};\n"
+    return out + "    {0, 0, nullptr},\n};\n"
 
 
 def main() -> int:

@@ -21,7 +21,7 @@ static size_t below(uint64_t *state, size_t bound) {
 
 /* Runs `one` for the seeds that the command line names: the first, and how many. */
 static int for_seeds(char **arguments, void (*one)(void)) {
-    uint64_t first = strtoull(arguments[1], NULL, 10), count = strtoull(arguments[2], NULL, 10);
+    uint64_t first = strtoull(arguments[1], nullptr, 10), count = strtoull(arguments[2], nullptr, 10);
     for (seed = first; seed < first + count; seed++) one();
     printf("%" PRIu64 " seeds passed\n", count);
     return 0;

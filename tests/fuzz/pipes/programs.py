@@ -12,7 +12,7 @@ from typing import NamedTuple
 
 HERE = Path(__file__).parent
 SOURCES = HERE.parents[2] / "zetcd/runtime/sockets"
-WARNINGS = ("-Wall", "-Wextra", "-Wshadow", "-Wconversion", "-Werror")
+COMPILER = ("cc", "-std=gnu23", "-Wall", "-Wextra", "-Wshadow", "-Wconversion", "-Werror")
 
 
 class Run(NamedTuple):
@@ -34,7 +34,7 @@ def _execute(
 ) -> subprocess.CompletedProcess[str]:
     """Compile and run a program. Return the result of the step that failed, or else of the last step."""
     options = ["-O1", "-g", "-pthread", f"-fsanitize={sanitizers}", "-fno-sanitize-recover=all"]
-    build = ["cc", *WARNINGS, *options, f"-I{SOURCES}", *map(str, sources), "-o", "program"]
+    build = [*COMPILER, *options, f"-I{SOURCES}", *map(str, sources), "-o", "program"]
     # Older sanitizers fail with the address randomization of newer kernels.
     fixed = ["setarch", "-R"] if _works(["setarch", "-R", "true"]) else []
     for command in (build, [*fixed, "./program", *arguments]):

@@ -68,7 +68,7 @@ static zmtp_result_t read_stream(const stream_t *stream, zmtp_role_t role, bool 
         size = is_cut ? 1 + below(&rng, below(&rng, 2) ? 4 : 400) : stream->size;
         if (size > stream->size - at) size = stream->size - at;
         unsigned char *part = malloc(size);
-        CHECK(part != NULL);
+        CHECK(part != nullptr);
         result = zmtp_read(&reader, memcpy(part, stream->bytes + at, size), size, messages);
         free(part);
     }
@@ -79,7 +79,7 @@ static zmtp_result_t read_stream(const stream_t *stream, zmtp_role_t role, bool 
 
 static void check_same_and_clear(frames_t *one, frames_t *other) {
     CHECK(one->count == other->count);
-    for (const frame_t *a = one->first, *b = other->first; a != NULL; a = a->next, b = b->next)
+    for (const frame_t *a = one->first, *b = other->first; a != nullptr; a = a->next, b = b->next)
         CHECK(a->size <= FRAME_BYTES_MAX && a->size == b->size && memcmp(a->bytes, b->bytes, a->size) == 0);
     frames_clear(one);
     frames_clear(other);
@@ -87,7 +87,7 @@ static void check_same_and_clear(frames_t *one, frames_t *other) {
 
 static void fuzz_one(void) {
     static stream_t stream;
-    frames_t expected = {0}, found = {0};
+    frames_t expected = {}, found = {};
     rng = seed;
     zmtp_role_t role = below(&rng, 4) ? ZMTP_PULL : ZMTP_PUSH, peer = role == ZMTP_PULL ? ZMTP_PUSH : ZMTP_PULL;
     write_stream(&stream, peer, &expected);

@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import re
 import shutil
 import subprocess
 
@@ -21,9 +22,19 @@ def test_the_sanitizers_find_nothing(tmp_path, run):
     assert (done.returncode, done.stdout) == (0, f"{run.count} seeds passed\n"), done.stderr
 
 
-@pytest.mark.skipif(not shutil.which("cppcheck"), reason="cppcheck is not installed")
+def cppcheck_version() -> list[int]:
+    if not shutil.which("cppcheck"):
+        return []
+    text = subprocess.check_output(["cppcheck", "--version"], text=True)
+    return [int(each) for each in re.findall(r"\d+", text)]
+
+
 def test_the_linter_finds_nothing():
+    # An older cppcheck accepts C23, but silently misses the errors that involve nullptr or constexpr.
+    if cppcheck_version() < [2, 20]:
+        pytest.skip("cppcheck 2.20 or newer is needed")
     options = ["--quiet", "--error-exitcode=1", "--enable=warning,performance,portability"]
+    options += ["--std=c23", "--check-level=exhaustive"]
     command = ["cppcheck", *options, "--library=python", f"-I{SOURCES}", SOURCES, HERE]
     done = subprocess.run(command, capture_output=True, text=True, check=False)
     assert done.returncode == 0, done.stderr

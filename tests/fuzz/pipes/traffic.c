@@ -28,7 +28,7 @@ static atomic_bool is_receiver_stable;
 
 static pipes_t *opened(const char *path, uint64_t *rng) {
     pipes_t *pipes = pipes_open(path, 1 + below(rng, 40));
-    CHECK(pipes != NULL);
+    CHECK(pipes != nullptr);
     return pipes;
 }
 
@@ -62,7 +62,7 @@ static void *run_sender(void *argument) {
     for (; head.connection < RESTARTS; head.connection++) {
         size_t count = below(&rng, MESSAGES);
         for (head.number = 0; head.number < count; head.number++)
-            if (!send_one(pipes, head, &rng)) poll(NULL, 0, (int)below(&rng, 2));
+            if (!send_one(pipes, head, &rng)) poll(nullptr, 0, (int)below(&rng, 2));
         if (below(&rng, 2)) {
             pipes_close(pipes, (int)below(&rng, 3));
             CHECK(pipes_connect(pipes = opened(path, &rng), INBOX) == 0);
@@ -70,22 +70,22 @@ static void *run_sender(void *argument) {
             CHECK(pipes_reconnect(pipes, 0) == 0);
         }
     }
-    while (!is_receiver_stable) poll(NULL, 0, 1);
+    while (!is_receiver_stable) poll(nullptr, 0, 1);
     CHECK(pipes_reconnect(pipes, 0) == 0);
     for (head.number = 0; head.number < MESSAGES; head.number++) {
-        while (!send_one(pipes, head, &rng)) poll(NULL, 0, 1);
+        while (!send_one(pipes, head, &rng)) poll(nullptr, 0, 1);
         if (below(&rng, 30) == 0) send_nonsense(&rng);
     }
     pipes_close(pipes, PATIENCE_MS);
-    return NULL;
+    return nullptr;
 }
 
 /* Receives once, and returns how many messages were of undisturbed connections. */
 static size_t check_received(pipes_t *pipes, size_t limit, uint32_t next[SENDERS][RESTARTS + 1]) {
-    frames_t messages = {0};
+    frames_t messages = {};
     size_t count = 0;
     CHECK(pipes_receive(pipes, limit, &messages) == 0 && messages.count <= limit);
-    for (const frame_t *frame = messages.first; frame != NULL; frame = frame->next) {
+    for (const frame_t *frame = messages.first; frame != nullptr; frame = frame->next) {
         head_t head;
         CHECK(frame->size >= sizeof head);
         memcpy(&head, frame->bytes, sizeof head);
@@ -103,17 +103,17 @@ static size_t check_received(pipes_t *pipes, size_t limit, uint32_t next[SENDERS
 
 static void run_one(void) {
     uint64_t rng = seed * (SENDERS + 1);
-    uint32_t numbers[SENDERS], next[SENDERS][RESTARTS + 1] = {{0}};
+    uint32_t numbers[SENDERS], next[SENDERS][RESTARTS + 1] = {{}};
     pthread_t senders[SENDERS];
     is_receiver_stable = false;
     for (uint32_t at = 0; at < SENDERS; at++) {
         numbers[at] = at;
-        CHECK(pthread_create(&senders[at], NULL, run_sender, &numbers[at]) == 0);
+        CHECK(pthread_create(&senders[at], nullptr, run_sender, &numbers[at]) == 0);
     }
     for (size_t restarts = below(&rng, RESTARTS); restarts > 0; restarts--) {
         pipes_t *doomed = opened(INBOX, &rng);
         for (size_t turns = below(&rng, 30); turns > 0; turns--) {
-            poll(NULL, 0, (int)below(&rng, 3));
+            poll(nullptr, 0, (int)below(&rng, 3));
             check_received(doomed, below(&rng, 50), next);
         }
         pipes_close(doomed, 0);
@@ -121,10 +121,10 @@ static void run_one(void) {
     pipes_t *pipes = opened(INBOX, &rng);
     is_receiver_stable = true;
     for (size_t count = 0; count < SENDERS * MESSAGES; count += check_received(pipes, 1 + below(&rng, 50), next)) {
-        if (below(&rng, 20) == 0) poll(NULL, 0, (int)below(&rng, 5));
+        if (below(&rng, 20) == 0) poll(nullptr, 0, (int)below(&rng, 5));
         CHECK(poll(&(struct pollfd){.fd = pipes_descriptor(pipes), .events = POLLIN}, 1, PATIENCE_MS) == 1);
     }
-    for (size_t at = 0; at < SENDERS; at++) pthread_join(senders[at], NULL);
+    for (size_t at = 0; at < SENDERS; at++) pthread_join(senders[at], nullptr);
     pipes_close(pipes, 0);
 }
 

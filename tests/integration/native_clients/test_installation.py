@@ -217,7 +217,9 @@ def test_c_installed(project: Project, is_static: bool) -> None:
 @pytest.mark.parametrize("language", ["c"])
 def test_c_from_the_url(project: Project) -> None:
     project.write("hello.c", project.block("c"))
-    head = "cmake_minimum_required(VERSION 3.18)\nproject(hello C)\nadd_executable(myprogram hello.c)\n"
+    head = (
+        "cmake_minimum_required(VERSION 4.4)\nproject(hello C)\nadd_executable(myprogram hello.c)\n"
+    )
     project.write("CMakeLists.txt", head + project.block("cmake"))
     project.run("cmake -B build\ncmake --build build")
     assert project.run("build/myprogram") == ["hello"]

@@ -5,7 +5,6 @@
  * pyzmq and builds without ZeroMQ headers. The constants below are part of the stable libzmq 4 ABI.
  */
 
-#define PY_SSIZE_T_CLEAN
 #include <Python.h>
 #include <dlfcn.h>
 #include <errno.h>
@@ -40,7 +39,7 @@ static PyObject *socket_type, *error_type, *underlying;
 
 static int raise_error(int number) {
     PyObject *error = PyObject_CallFunction(error_type, "i", number);
-    if (error != NULL) {
+    if (error != nullptr) {
         PyErr_SetObject(error_type, error);
         Py_DECREF(error);
     }
@@ -54,7 +53,7 @@ static int handle_of(PyObject *socket, void **handle) {
         return -1;
     }
     PyObject *address = PyObject_GenericGetAttr(socket, underlying);
-    if (address == NULL) return -1;
+    if (address == nullptr) return -1;
     *handle = PyLong_AsVoidPtr(address);
     Py_DECREF(address);
     return PyErr_Occurred() ? -1 : 0;
@@ -72,7 +71,7 @@ static int option_of(void *handle, int option) {
 
 /* Appends an item to a list, stealing the reference. The item may be NULL if creating it failed. */
 static int append_new(PyObject *list, PyObject *item) {
-    if (item == NULL) return -1;
+    if (item == nullptr) return -1;
     int result = PyList_Append(list, item);
     Py_DECREF(item);
     return result;
@@ -90,13 +89,13 @@ static int append_origin(PyObject *parts, const zmq_msg_t *frame) {
  * of a message atomically.
  */
 static int read_message(void *handle, zmq_msg_t *frame, PyObject *messages, int kind) {
-    PyObject *parts = NULL; /* belongs to messages */
+    PyObject *parts = nullptr; /* belongs to messages */
     do {
         while (zmq.msg_recv(frame, handle, ZMQ_DONTWAIT) < 0) {
-            if (errno == EAGAIN && parts == NULL) return 0;
+            if (errno == EAGAIN && parts == nullptr) return 0;
             if (errno != EINTR) return raise_error(errno);
         }
-        if (parts == NULL && append_new(messages, parts = PyList_New(0)) < 0) return -1;
+        if (parts == nullptr && append_new(messages, parts = PyList_New(0)) < 0) return -1;
         if (PyList_GET_SIZE(parts) < PARTS_MAX) {
             Py_ssize_t size = (Py_ssize_t)zmq.msg_size(frame);
             if (append_new(parts, PyBytes_FromStringAndSize(zmq.msg_data(frame), size)) < 0) return -1;
@@ -110,7 +109,7 @@ static int read_message(void *handle, zmq_msg_t *frame, PyObject *messages, int 
 
 static PyObject *read_messages(void *handle, Py_ssize_t limit, int kind) {
     PyObject *messages = PyList_New(0);
-    if (messages == NULL || limit <= 0) return messages;
+    if (messages == nullptr || limit <= 0) return messages;
     zmq_msg_t frame;
     zmq.msg_init(&frame);
     int result = 1;
@@ -120,20 +119,20 @@ static PyObject *read_messages(void *handle, Py_ssize_t limit, int kind) {
     return messages;
 }
 
-static PyObject *call_receive(PyObject *Py_UNUSED(module), PyObject *arguments) {
+static PyObject *call_receive(PyObject *, PyObject *arguments) {
     PyObject *socket;
     Py_ssize_t limit;
     void *handle;
-    if (!PyArg_ParseTuple(arguments, "On", &socket, &limit) || handle_of(socket, &handle) < 0) return NULL;
+    if (!PyArg_ParseTuple(arguments, "On", &socket, &limit) || handle_of(socket, &handle) < 0) return nullptr;
     return read_messages(handle, limit, NO_KIND);
 }
 
-static PyObject *call_receive_routed(PyObject *Py_UNUSED(module), PyObject *arguments) {
+static PyObject *call_receive_routed(PyObject *, PyObject *arguments) {
     PyObject *socket;
     Py_ssize_t limit;
     int kind;
     void *handle;
-    if (!PyArg_ParseTuple(arguments, "Oni", &socket, &limit, &kind) || handle_of(socket, &handle) < 0) return NULL;
+    if (!PyArg_ParseTuple(arguments, "Oni", &socket, &limit, &kind) || handle_of(socket, &handle) < 0) return nullptr;
     return read_messages(handle, limit, kind);
 }
 
@@ -181,18 +180,18 @@ static int sleep_on(watched_t *watched, int milliseconds) {
     return errno == EINTR ? PyErr_CheckSignals() : raise_error(errno);
 }
 
-static PyObject *call_wait(PyObject *Py_UNUSED(module), PyObject *arguments) {
+static PyObject *call_wait(PyObject *, PyObject *arguments) {
     PyObject *inlets, *others;
     Py_ssize_t limit;
     int milliseconds, are_empty;
-    watched_t watched = {0};
+    watched_t watched = {};
     if (!PyArg_ParseTuple(arguments, "O!O!nip", &PyList_Type, &inlets, &PyList_Type, &others, &limit,
                           &milliseconds, &are_empty) ||
         watch(&watched, inlets, are_empty) < 0 || watch(&watched, others, 0) < 0 ||
         sleep_on(&watched, milliseconds) < 0)
-        return NULL;
+        return nullptr;
     PyObject *read = PyList_New(0);
-    for (int at = 0; read != NULL && at < watched.count && at < PyList_GET_SIZE(inlets); at++) {
+    for (int at = 0; read != nullptr && at < watched.count && at < PyList_GET_SIZE(inlets); at++) {
         void *handle;
         int is_due = !are_empty || watched.descriptors[at].revents != 0;
         if (handle_of(PyList_GET_ITEM(inlets, at), &handle) < 0 ||
@@ -221,42 +220,42 @@ static int send_frame(void *handle, PyObject *head, PyObject *body, int flags) {
     return 1;
 }
 
-static PyObject *call_send(PyObject *Py_UNUSED(module), PyObject *arguments) {
+static PyObject *call_send(PyObject *, PyObject *arguments) {
     PyObject *socket, *head, *body;
     void *handle;
-    if (!PyArg_ParseTuple(arguments, "OSS", &socket, &head, &body) || handle_of(socket, &handle) < 0) return NULL;
+    if (!PyArg_ParseTuple(arguments, "OSS", &socket, &head, &body) || handle_of(socket, &handle) < 0) return nullptr;
     int result = send_frame(handle, head, body, 0);
-    return result < 0 ? NULL : PyBool_FromLong(result);
+    return result < 0 ? nullptr : PyBool_FromLong(result);
 }
 
-static PyObject *call_send_routed(PyObject *Py_UNUSED(module), PyObject *arguments) {
+static PyObject *call_send_routed(PyObject *, PyObject *arguments) {
     PyObject *socket, *routing_id, *frame;
     void *handle;
     if (!PyArg_ParseTuple(arguments, "OSS", &socket, &routing_id, &frame) || handle_of(socket, &handle) < 0)
-        return NULL;
-    int result = send_frame(handle, routing_id, NULL, ZMQ_SNDMORE);
-    if (result > 0) result = send_frame(handle, frame, NULL, 0);
-    return result < 0 ? NULL : PyBool_FromLong(result);
+        return nullptr;
+    int result = send_frame(handle, routing_id, nullptr, ZMQ_SNDMORE);
+    if (result > 0) result = send_frame(handle, frame, nullptr, 0);
+    return result < 0 ? nullptr : PyBool_FromLong(result);
 }
 
 /* --- loading ------------------------------------------------------------------------------------------------ */
 
 static PyObject *imported(const char *module_name, const char *name) {
     PyObject *module = PyImport_ImportModule(module_name);
-    if (module == NULL) return NULL;
+    if (module == nullptr) return nullptr;
     PyObject *found = PyObject_GetAttrString(module, name);
     Py_DECREF(module);
     return found;
 }
 
-#define FOUND(name) ((*(void **)&zmq.name = dlsym(library, "zmq_" #name)) != NULL)
+#define FOUND(name) ((*(void **)&zmq.name = dlsym(library, "zmq_" #name)) != nullptr)
 
 static int find_libzmq(void) {
     PyObject *file = imported("zmq.backend.cython._zmq", "__file__");
-    if (file == NULL) return -1;
+    if (file == nullptr) return -1;
     PyObject *path = PyUnicode_EncodeFSDefault(file);
     Py_DECREF(file);
-    if (path == NULL) return -1;
+    if (path == nullptr) return -1;
     void *library = dlopen(PyBytes_AS_STRING(path), RTLD_LAZY | RTLD_NOLOAD);
     Py_DECREF(path);
     if (library && FOUND(getsockopt) && FOUND(msg_init) && FOUND(msg_init_size) && FOUND(msg_close) &&
@@ -268,12 +267,12 @@ static int find_libzmq(void) {
 }
 
 static PyMethodDef methods[] = {
-    {"receive", call_receive, METH_VARARGS, NULL},
-    {"receive_routed", call_receive_routed, METH_VARARGS, NULL},
-    {"wait", call_wait, METH_VARARGS, NULL},
-    {"send", call_send, METH_VARARGS, NULL},
-    {"send_routed", call_send_routed, METH_VARARGS, NULL},
-    {NULL, NULL, 0, NULL},
+    {"receive", call_receive, METH_VARARGS, nullptr},
+    {"receive_routed", call_receive_routed, METH_VARARGS, nullptr},
+    {"wait", call_wait, METH_VARARGS, nullptr},
+    {"send", call_send, METH_VARARGS, nullptr},
+    {"send_routed", call_send_routed, METH_VARARGS, nullptr},
+    {},
 };
 
 static PyModuleDef definition = {PyModuleDef_HEAD_INIT, .m_name = "_libzmq", .m_size = -1, .m_methods = methods};
@@ -281,6 +280,6 @@ static PyModuleDef definition = {PyModuleDef_HEAD_INIT, .m_name = "_libzmq", .m_
 PyMODINIT_FUNC PyInit__libzmq(void) {
     if (find_libzmq() < 0 || !(socket_type = imported("zmq.backend.cython._zmq", "Socket")) ||
         !(error_type = imported("zmq", "ZMQError")) || !(underlying = PyUnicode_InternFromString("underlying")))
-        return NULL;
+        return nullptr;
     return PyModule_Create(&definition);
 }

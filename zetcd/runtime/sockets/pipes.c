@@ -123,10 +123,10 @@ static void wake_background(const pipes_t *pipes) { eventfd_write(pipes->wake, 1
 
 static end_t *add_end(ends_t *ends, zmtp_role_t role) {
     end_t **items = realloc(ends->items, (ends->count + 1) * sizeof *items);
-    if (items == NULL) return NULL;
+    if (items == nullptr) return nullptr;
     ends->items = items;
     end_t *end = malloc(sizeof *end);
-    if (end == NULL) return NULL;
+    if (end == nullptr) return nullptr;
     *end = (end_t){.socket = NONE, .reader = {.role = role, .frame_bytes_max = FRAME_BYTES_MAX}};
     ends->items[ends->count++] = end;
     return end;
@@ -156,7 +156,7 @@ static void disconnect(pipes_t *pipes, end_t *end) {
      * Remove the socket from epoll explicitly, because close() does not do so while a poll call or a forked child still
      * references the socket.
      */
-    if (end->reader.role == ZMTP_PULL) epoll_ctl(pipes->epoll, EPOLL_CTL_DEL, end->socket, NULL);
+    if (end->reader.role == ZMTP_PULL) epoll_ctl(pipes->epoll, EPOLL_CTL_DEL, end->socket, nullptr);
     close(end->socket);
     end->socket = NONE;
     if (end->written > 0) free(frames_take(&end->queue));
@@ -190,14 +190,14 @@ static void try_connect(end_t *end) {
 }
 
 static void try_accept(pipes_t *pipes) {
-    int accepted = accept4(pipes->listener, NULL, NULL, SOCK_NONBLOCK | SOCK_CLOEXEC);
+    int accepted = accept4(pipes->listener, nullptr, nullptr, SOCK_NONBLOCK | SOCK_CLOEXEC);
     if (accepted == NONE) {
         /* Back off, because the listener remains readable if the process has run out of file descriptors. */
         if (errno != EAGAIN) pipes->accept_at = now_ms() + RETRY_MS_MAX;
         return;
     }
     end_t *end = add_end(&pipes->incoming, ZMTP_PULL);
-    if (end == NULL) {
+    if (end == nullptr) {
         close(accepted);
         return;
     }
@@ -244,7 +244,7 @@ static void write_queue(end_t *end) {
     for (frame_t *frame = end->queue.first; frame && count < WRITE_FRAMES_MAX; frame = frame->next, skipped = 0)
         parts[count++] = (struct iovec){frame->bytes + skipped, frame->size - skipped};
     end->written += write_parts(end, parts, count);
-    while (end->queue.first != NULL && end->written >= end->queue.first->size) {
+    while (end->queue.first != nullptr && end->written >= end->queue.first->size) {
         end->written -= end->queue.first->size;
         free(frames_take(&end->queue));
     }
@@ -293,7 +293,7 @@ static void plan_end(plan_t *plan, end_t *end, short events) {
 static bool make_plan(pipes_t *pipes, plan_t *plan, int64_t now) {
     size_t count_max = ENDS_AT + pipes->incoming.count + pipes->outgoing.count;
     struct pollfd *descriptors = realloc(plan->descriptors, count_max * sizeof *descriptors);
-    if (descriptors == NULL) return false;
+    if (descriptors == nullptr) return false;
     *plan = (plan_t){descriptors, ENDS_AT, pipes->close_at};
     bool accepts = now >= pipes->accept_at;
     if (!accepts && pipes->accept_at < plan->until) plan->until = pipes->accept_at;
@@ -342,21 +342,21 @@ static bool is_done(const pipes_t *pipes, int64_t now) {
 
 static void *run_background(void *argument) {
     pipes_t *pipes = argument;
-    plan_t plan = {0};
+    plan_t plan = {};
     pthread_mutex_lock(&pipes->lock);
     for (int64_t now = now_ms(); !is_done(pipes, now);) {
         bool has_plan = make_plan(pipes, &plan, now);
         pthread_mutex_unlock(&pipes->lock);
         int wait_ms = plan.until == NEVER ? -1 : plan.until > now ? (int)(plan.until - now) : 0;
         bool has_polled = has_plan && poll(plan.descriptors, plan.count, wait_ms) >= 0;
-        if (!has_polled) poll(NULL, 0, RETRY_MS_MIN);
+        if (!has_polled) poll(nullptr, 0, RETRY_MS_MIN);
         now = now_ms();
         pthread_mutex_lock(&pipes->lock);
         if (has_polled) follow_plan(pipes, &plan, now);
     }
     pthread_mutex_unlock(&pipes->lock);
     free(plan.descriptors);
-    return NULL;
+    return nullptr;
 }
 
 /* Starts the background thread with all signals blocked, so that they are delivered to the interpreter's threads. */
@@ -364,8 +364,8 @@ static int start_background(pipes_t *pipes) {
     sigset_t all, before;
     sigfillset(&all);
     pthread_sigmask(SIG_SETMASK, &all, &before);
-    int number = pthread_create(&pipes->background, NULL, run_background, pipes);
-    pthread_sigmask(SIG_SETMASK, &before, NULL);
+    int number = pthread_create(&pipes->background, nullptr, run_background, pipes);
+    pthread_sigmask(SIG_SETMASK, &before, nullptr);
     return number ? fail(number) : 0;
 }
 
@@ -383,7 +383,7 @@ static void free_pipes(pipes_t *pipes) {
 
 static int open_descriptors(pipes_t *pipes, const char *path) {
     struct sockaddr_un address;
-    struct epoll_event event = {.events = EPOLLIN, .data.ptr = NULL};
+    struct epoll_event event = {.events = EPOLLIN, .data.ptr = nullptr};
     if (set_address(&address, path) < 0 || (pipes->listener = new_socket()) < 0 ||
         (pipes->epoll = epoll_create1(EPOLL_CLOEXEC)) < 0 ||
         (pipes->queued = eventfd(0, EFD_NONBLOCK | EFD_CLOEXEC)) < 0 ||
@@ -397,17 +397,17 @@ static int open_descriptors(pipes_t *pipes, const char *path) {
 
 pipes_t *pipes_open(const char *path, size_t messages_max) {
     pipes_t *pipes = calloc(1, sizeof *pipes);
-    if (pipes == NULL) return NULL;
+    if (pipes == nullptr) return nullptr;
     pipes->listener = pipes->epoll = pipes->queued = pipes->wake = NONE;
     pipes->messages_max = messages_max;
     pipes->owner = getpid();
     pipes->close_at = NEVER;
-    pthread_mutex_init(&pipes->lock, NULL);
+    pthread_mutex_init(&pipes->lock, nullptr);
     if (open_descriptors(pipes, path) == 0 && start_background(pipes) == 0) return pipes;
     int number = errno;
     free_pipes(pipes);
     errno = number;
-    return NULL;
+    return nullptr;
 }
 
 int pipes_descriptor(const pipes_t *pipes) { return pipes->epoll; }
@@ -418,21 +418,21 @@ int pipes_connect(pipes_t *pipes, const char *path) {
     pthread_mutex_lock(&pipes->lock);
     int number = (int)pipes->outgoing.count;
     end_t *end = add_end(&pipes->outgoing, ZMTP_PUSH);
-    if (end != NULL) end->address = address;
+    if (end != nullptr) end->address = address;
     pthread_mutex_unlock(&pipes->lock);
-    if (end == NULL) return fail(ENOMEM);
+    if (end == nullptr) return fail(ENOMEM);
     pipes_reconnect(pipes, number);
     return number;
 }
 
 /* The actor's thread can read the list of outgoing ends without the lock, because no other thread modifies it. */
 static end_t *outgoing_end(const pipes_t *pipes, int number) {
-    return number >= 0 && (size_t)number < pipes->outgoing.count ? pipes->outgoing.items[number] : NULL;
+    return number >= 0 && (size_t)number < pipes->outgoing.count ? pipes->outgoing.items[number] : nullptr;
 }
 
 int pipes_reconnect(pipes_t *pipes, int number) {
     end_t *end = outgoing_end(pipes, number);
-    if (end == NULL) return fail(EINVAL);
+    if (end == nullptr) return fail(EINVAL);
     pthread_mutex_lock(&pipes->lock);
     disconnect(pipes, end);
     frames_clear(&end->queue);
@@ -448,7 +448,7 @@ enum { FRAME_PARTS = 3 };
 /* Queues a frame whose first `written` bytes have already been sent. */
 static int queue_frame(pipes_t *pipes, end_t *end, const struct iovec *parts, size_t size, size_t written) {
     frame_t *frame = frame_new(size);
-    if (frame == NULL) {
+    if (frame == nullptr) {
         /* Disconnect so that the receiver does not mistake the next frame for the remainder of this one. */
         if (written > 0) disconnect(pipes, end);
         return fail(ENOMEM);
@@ -466,7 +466,7 @@ static int queue_frame(pipes_t *pipes, end_t *end, const struct iovec *parts, si
 int pipes_send(pipes_t *pipes, int number, struct iovec head, struct iovec body) {
     end_t *end = outgoing_end(pipes, number);
     size_t size = head.iov_len + body.iov_len;
-    if (end == NULL) return fail(EINVAL);
+    if (end == nullptr) return fail(EINVAL);
     if (size > FRAME_BYTES_MAX) return fail(EMSGSIZE);
     unsigned char header[ZMTP_HEADER_BYTES_MAX];
     struct iovec parts[FRAME_PARTS] = {{header, zmtp_header(size, header)}, head, body};
@@ -488,7 +488,7 @@ static void take_in_turn(pipes_t *pipes, size_t limit, frames_t *messages) {
         /* The background thread stops reading when a queue is full, so wake it now that there will be room. */
         if (pipes->read_ahead_receives > 0 && end->queue.count == pipes->messages_max) wake_background(pipes);
         frame_t *frame = frames_take(&end->queue);
-        if (frame != NULL) frames_append(messages, frame);
+        if (frame != nullptr) frames_append(messages, frame);
         empty = frame ? 0 : empty + 1;
     }
 }
@@ -508,7 +508,7 @@ int pipes_receive(pipes_t *pipes, size_t limit, frames_t *messages) {
     pthread_mutex_lock(&pipes->lock);
     int count = epoll_wait(pipes->epoll, events, EVENTS_MAX, 0);
     for (int at = 0; at < count; at++)
-        if (events[at].data.ptr != NULL) read_socket(pipes, events[at].data.ptr);
+        if (events[at].data.ptr != nullptr) read_socket(pipes, events[at].data.ptr);
     int failure = pipes->failure;
     decide_read_ahead(pipes);
     if (!failure) take_in_turn(pipes, limit, messages);
@@ -527,6 +527,6 @@ void pipes_close(pipes_t *pipes, int linger_ms) {
     pipes->close_at = now_ms() + linger_ms;
     pthread_mutex_unlock(&pipes->lock);
     wake_background(pipes);
-    pthread_join(pipes->background, NULL);
+    pthread_join(pipes->background, nullptr);
     free_pipes(pipes);
 }

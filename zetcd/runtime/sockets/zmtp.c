@@ -2,6 +2,7 @@
 
 #include "zmtp.h"
 
+#include <stdckdint.h>
 #include <stdlib.h>
 #include <string.h>
 #include <strings.h>
@@ -19,13 +20,14 @@ static const char ROLE_NAMES[][4] = {[ZMTP_PUSH] = {'P', 'U', 'S', 'H'}, [ZMTP_P
 /* --- queues ------------------------------------------------------------------------------------------------- */
 
 frame_t *frame_new(size_t size) {
-    frame_t *frame = size > SIZE_MAX - sizeof *frame ? NULL : malloc(sizeof *frame + size);
-    if (frame != NULL) frame->size = size;
+    size_t bytes;
+    frame_t *frame = ckd_add(&bytes, sizeof *frame, size) ? nullptr : malloc(bytes);
+    if (frame != nullptr) frame->size = size;
     return frame;
 }
 
 void frames_append(frames_t *frames, frame_t *frame) {
-    frame->next = NULL;
+    frame->next = nullptr;
     *(frames->first ? &frames->last->next : &frames->first) = frame;
     frames->last = frame;
     frames->count++;
@@ -33,7 +35,7 @@ void frames_append(frames_t *frames, frame_t *frame) {
 
 frame_t *frames_take(frames_t *frames) {
     frame_t *frame = frames->first;
-    if (frame != NULL) {
+    if (frame != nullptr) {
         frames->first = frame->next;
         frames->count--;
     }
@@ -41,14 +43,14 @@ frame_t *frames_take(frames_t *frames) {
 }
 
 void frames_clear(frames_t *frames) {
-    while (frames->first != NULL) free(frames_take(frames));
+    while (frames->first != nullptr) free(frames_take(frames));
 }
 
 /* --- writing ------------------------------------------------------------------------------------------------ */
 
 void zmtp_opening(zmtp_role_t role, unsigned char opening[ZMTP_OPENING_BYTES]) {
     static const char ready[] = "\4\32\5READY\13Socket-Type\0\0\0\4";
-    _Static_assert(ZMTP_GREETING_BYTES + sizeof ready - 1 + sizeof *ROLE_NAMES == ZMTP_OPENING_BYTES, "it fits");
+    static_assert(ZMTP_GREETING_BYTES + sizeof ready - 1 + sizeof *ROLE_NAMES == ZMTP_OPENING_BYTES);
     memset(opening, 0, ZMTP_GREETING_BYTES);
     opening[0] = 0xff;
     opening[SIGNATURE_END_AT] = 0x7f;
@@ -123,7 +125,7 @@ static zmtp_result_t end_header(zmtp_reader_t *reader) {
 
 static zmtp_result_t end_frame(zmtp_reader_t *reader, frames_t *messages) {
     frame_t *frame = reader->frame;
-    reader->frame = NULL;
+    reader->frame = nullptr;
     if (reader->header[0] & FLAG_COMMAND) {
         /*
          * Ignore commands after READY, because in ZMTP 3.0 none of them requires a response from a PUSH or PULL socket.
@@ -133,13 +135,13 @@ static zmtp_result_t end_frame(zmtp_reader_t *reader, frames_t *messages) {
         free(frame);
         return reader->is_ready ? ZMTP_OK : ZMTP_INVALID;
     }
-    if (reader->first_part == NULL)
+    if (reader->first_part == nullptr)
         reader->first_part = frame;
     else
         free(frame);
     if (!(reader->header[0] & FLAG_MORE)) {
         frames_append(messages, reader->first_part);
-        reader->first_part = NULL;
+        reader->first_part = nullptr;
     }
     return ZMTP_OK;
 }
@@ -155,13 +157,13 @@ static size_t fill(unsigned char *target, size_t *filled, size_t wanted, const u
 zmtp_result_t zmtp_read(zmtp_reader_t *reader, const unsigned char *bytes, size_t size, frames_t *messages) {
     zmtp_result_t result = ZMTP_OK;
     for (size_t at = 0; at < size && result == ZMTP_OK;) {
-        if (reader->frame != NULL) {
+        if (reader->frame != nullptr) {
             at += fill(reader->frame->bytes, &reader->filled, reader->frame->size, bytes + at, size - at);
         } else {
             at += fill(reader->header, &reader->header_size, header_size_wanted(reader), bytes + at, size - at);
             if (reader->header_size == header_size_wanted(reader)) result = end_header(reader);
         }
-        if (reader->frame != NULL && reader->filled == reader->frame->size) result = end_frame(reader, messages);
+        if (reader->frame != nullptr && reader->filled == reader->frame->size) result = end_frame(reader, messages);
     }
     return result;
 }

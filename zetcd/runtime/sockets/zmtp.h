@@ -6,7 +6,6 @@
 #ifndef ZETCD_ZMTP_H
 #define ZETCD_ZMTP_H
 
-#include <stdbool.h>
 #include <stddef.h>
 #include <stdint.h>
 
