@@ -11,8 +11,8 @@ import (
 
 func wantInvalid(t *testing.T, err error, name string) {
 	t.Helper()
-	var e *Error
-	if !errors.As(err, &e) || e.Code != codeInvalidArgument || e.Retry() != RetryNever || !strings.Contains(e.Text, name) {
+	e, ok := errors.AsType[*Error](err)
+	if !ok || e.Code != codeInvalidArgument || e.Retry() != RetryNever || !strings.Contains(e.Text, name) {
 		t.Errorf("%s: got %v", name, err)
 	}
 }

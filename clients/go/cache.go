@@ -164,7 +164,7 @@ func (c *Cache) list(ctx context.Context, s *session) (map[string]string, int64,
 	values := map[string]string{}
 	request := OpGet(c.prefix, WithPrefix(), WithLimit(cachePageKeys))
 	for {
-		page, err := Do(ctx, c.client, request)
+		page, err := c.client.Do(ctx, request)
 		if err == nil && s.hasEnded() {
 			err = errCacheSessionEnded
 		}

@@ -71,7 +71,7 @@ func (c *Client) call(ctx context.Context, request question, response Message) e
 			return because(err, last)
 		}
 		err = s.roundTrip(ctx, a, response)
-		var e *Error
+		e, ok := errors.AsType[*Error](err)
 		switch {
 		case err == nil:
 			c.adoptLogin(request, response)
@@ -83,7 +83,7 @@ func (c *Client) call(ctx context.Context, request question, response Message) e
 				}
 			}
 			continue
-		case !errors.As(err, &e) || ctx.Err() != nil:
+		case !ok || ctx.Err() != nil:
 			return because(err, last)
 		case isAboutLogin(e):
 			if logins++; logins > loginsMax || !c.canFix(e) {
@@ -116,8 +116,8 @@ func expired(ctx context.Context, retry Retry, detail string) *Error {
 
 // because annotates err with the error from an earlier attempt, if any.
 func because(err, last error) error {
-	var e *Error
-	if last == nil || !errors.As(err, &e) || errors.Is(err, last) {
+	e, ok := errors.AsType[*Error](err)
+	if last == nil || !ok || errors.Is(err, last) {
 		return err
 	}
 	found := *e

@@ -138,8 +138,7 @@ func (c *Client) notConnected(cause error) error {
 	err.cause = errors.Join(ErrNotConnected, cause)
 	if last := c.dialer.lastErr; last != nil {
 		err.Detail = strings.TrimPrefix(last.Error(), err.Text+": ")
-		var refusal *zmtp.Refusal
-		if errors.As(last, &refusal) {
+		if refusal, ok := errors.AsType[*zmtp.Refusal](last); ok {
 			err.cause = errors.Join(err.cause, refusal)
 		}
 	}
@@ -226,13 +225,12 @@ func (c *Client) notOpened(member int, err error) bool {
 	if isAboutLogin(err) {
 		c.token = ""
 	}
-	var login *loginError
-	if errors.As(err, &login) {
+	if login, ok := errors.AsType[*loginError](err); ok {
 		c.failWaiting(login.cause) // The members agree on passwords.
 		return true
 	}
-	var refusal *Error
-	if !errors.As(err, &refusal) || refusal.retry != RetryNever {
+	refusal, ok := errors.AsType[*Error](err)
+	if !ok || refusal.retry != RetryNever {
 		return false
 	}
 	c.dialer.members[member].refusal = err

@@ -89,14 +89,14 @@ func (e *Error) Unwrap() error { return e.cause }
 
 // MayHaveHappened reports whether a write that failed with err may nevertheless have been applied.
 func MayHaveHappened(err error) bool {
-	var e *Error
-	return errors.As(err, &e) && e.retry == RetryUnknown
+	e, ok := errors.AsType[*Error](err)
+	return ok && e.retry == RetryUnknown
 }
 
 // CanRetry reports whether a call that failed with err had no effect and may succeed if it is retried later.
 func CanRetry(err error) bool {
-	var e *Error
-	return errors.As(err, &e) && e.retry == RetrySafe
+	e, ok := errors.AsType[*Error](err)
+	return ok && e.retry == RetrySafe
 }
 
 // failure creates an error that originates in the client rather than on a member.

@@ -93,13 +93,11 @@ func (c *Client) dial(ctx context.Context, address string) (*zmtp.Conn, error) {
 // notWelcome returns the error for a failed attempt to open a session at address. Errors sent by the member are
 // passed through.
 func (c *Client) notWelcome(address string, err error) error {
-	var answer *Error
-	if errors.As(err, &answer) {
+	if answer, ok := errors.AsType[*Error](err); ok {
 		return answer.like(address, answer.retry)
 	}
 	found := failure(ErrNotConnected, codeUnavailable, RetrySafe, address, err.Error())
-	var refusal *zmtp.Refusal
-	if errors.As(err, &refusal) {
+	if refusal, ok := errors.AsType[*zmtp.Refusal](err); ok {
 		found.cause = errors.Join(ErrNotConnected, refusal)
 		c.mu.Lock()
 		defer c.mu.Unlock()

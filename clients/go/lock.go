@@ -162,8 +162,7 @@ func (o *Ownership) Release(ctx context.Context) error {
 	// a short time.
 	token := o.Token
 	err = o.claim.remove(ctx, &token)
-	var e *Error
-	if errors.As(err, &e) {
+	if e, ok := errors.AsType[*Error](err); ok {
 		return e.like(e.Detail, RetryUnknown) // The background cleanup may have deleted the key.
 	}
 	return err
@@ -228,7 +227,7 @@ func (o *Ownership) advance(ctx context.Context) (bool, error) {
 	c := o.lease.client
 	before := OpGet(o.name+"/", WithPrefix(), WithLimit(1), WithSort(SortTargetCreate, SortOrderDescend))
 	before.MaxCreateRevision = o.Token - 1
-	found, err := Do(ctx, c, before)
+	found, err := c.Do(ctx, before)
 	if err != nil {
 		return false, err
 	}
@@ -261,7 +260,7 @@ func (c *Client) waitDeleted(ctx context.Context, key string, revision int64) er
 
 // Leader returns the key and value of an election's current leader, or [ErrElectionNoLeader] if there is no leader.
 func (c *Client) Leader(ctx context.Context, name string) (*KeyValue, error) {
-	found, err := Do(ctx, c, oldestOf(name))
+	found, err := c.Do(ctx, oldestOf(name))
 	if err != nil {
 		return nil, err
 	}

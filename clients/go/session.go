@@ -161,8 +161,8 @@ func (s *session) moveOn(reason error, now time.Time) {
 // renewalFailed switches away from a stalled member even if writes are in flight, because the lease would expire if
 // the client waited for them.
 func (c *Client) renewalFailed(err error, begun time.Time) {
-	var e *Error
-	if !errors.As(err, &e) || e.Code == codeResourceExhausted || errors.Is(err, context.Canceled) {
+	e, ok := errors.AsType[*Error](err)
+	if !ok || e.Code == codeResourceExhausted || errors.Is(err, context.Canceled) {
 		return
 	}
 	c.mu.Lock()

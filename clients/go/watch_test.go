@@ -105,8 +105,8 @@ func TestWhyAWatchEnds(t *testing.T) {
 				}
 			})
 			_, err := startClient(t, Config{}, g).Watch(t.Context(), "a")
-			var e *Error
-			if !errors.Is(err, test.want) || !errors.As(err, &e) || e.CompactRevision != test.response.CompactRevision {
+			e, ok := errors.AsType[*Error](err)
+			if !errors.Is(err, test.want) || !ok || e.CompactRevision != test.response.CompactRevision {
 				t.Errorf("it ends with %v", err)
 			}
 		})

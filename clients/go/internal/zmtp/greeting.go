@@ -53,8 +53,7 @@ func wrongPort(reason string) error {
 func Probe(ctx context.Context, conn net.Conn, m Mechanism) error {
 	defer context.AfterFunc(ctx, func() { _ = conn.SetDeadline(time.Unix(1, 0)) })()
 	c := &Conn{net: conn, reader: bufio.NewReader(conn)}
-	var refusal *Refusal
-	if errors.As(c.greet(m, len(greetingHead)), &refusal) {
+	if refusal, ok := errors.AsType[*Refusal](c.greet(m, len(greetingHead))); ok {
 		return refusal
 	}
 	return nil
