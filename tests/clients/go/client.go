@@ -192,9 +192,7 @@ func mutex(ctx context.Context, client *clientv3.Client) error {
 	var group sync.WaitGroup
 	failures := make(chan error, 4)
 	for range 4 {
-		group.Add(1)
-		go func() {
-			defer group.Done()
+		group.Go(func() {
 			failures <- func() error {
 				session, err := concurrency.NewSession(client, concurrency.WithTTL(60))
 				if err != nil {
@@ -218,7 +216,7 @@ func mutex(ctx context.Context, client *clientv3.Client) error {
 				}
 				return nil
 			}()
-		}()
+		})
 	}
 	group.Wait()
 	close(failures)
@@ -299,9 +297,7 @@ func stm(ctx context.Context, client *clientv3.Client) error {
 	var group sync.WaitGroup
 	failures := make(chan error, 4)
 	for range 4 {
-		group.Add(1)
-		go func() {
-			defer group.Done()
+		group.Go(func() {
 			for range 5 {
 				_, err := concurrency.NewSTM(client, func(view concurrency.STM) error {
 					var from, to int
@@ -317,7 +313,7 @@ func stm(ctx context.Context, client *clientv3.Client) error {
 				}
 			}
 			failures <- nil
-		}()
+		})
 	}
 	group.Wait()
 	for range 4 {

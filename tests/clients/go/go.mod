@@ -1,11 +1,11 @@
 module zetcd.test/goclient
 
-go 1.25.0
+go 1.27.0
 
 require (
 	go.etcd.io/etcd/api/v3 v3.6.14
 	go.etcd.io/etcd/client/v3 v3.6.14
-	go.uber.org/zap v1.27.0
+	go.uber.org/zap v1.28.0
 )
 
 require (

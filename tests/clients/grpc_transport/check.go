@@ -152,7 +152,7 @@ func awaitEndings(conn *grpc.ClientConn, name string, count int) error {
 func endings(conn *grpc.ClientConn, name string) (int, error) {
 	answer, err := call(conn, "Endings", "")
 	count := 0
-	for _, word := range strings.Fields(answer) {
+	for word := range strings.FieldsSeq(answer) {
 		if value, found := strings.CutPrefix(word, name+"="); found {
 			if _, err := fmt.Sscan(value, &count); err != nil {
 				return 0, err
@@ -310,7 +310,7 @@ func checkManyStreams(conn *grpc.ClientConn) error {
 	problems := make(chan error, count)
 	opened.Add(count)
 	done.Add(count)
-	for i := 0; i < count; i++ {
+	for i := range count {
 		go func() {
 			defer done.Done()
 			stream, err := open(ctx, conn, bidi, "Bidi")
@@ -334,7 +334,7 @@ func checkManyStreams(conn *grpc.ClientConn) error {
 		}()
 	}
 	done.Wait()
-	for i := 0; i < count; i++ {
+	for range count {
 		if err := <-problems; err != nil {
 			return err
 		}
@@ -350,7 +350,7 @@ func checkCancelStreams(conn *grpc.ClientConn) error {
 	ctx, cancel := context.WithCancel(context.Background())
 	defer cancel()
 	const count = 500
-	for i := 0; i < count; i++ {
+	for range count {
 		stream, err := open(ctx, conn, bidi, "Bidi")
 		if err != nil {
 			return err
@@ -370,7 +370,7 @@ func checkSlowReader(conn *grpc.ClientConn) error {
 	if _, err := open(ctx, conn, serverStream, "ServerStream", "10000 100000"); err != nil {
 		return err
 	}
-	for i := 0; i < 200; i++ {
+	for range 200 {
 		if _, err := callWith(ctx, conn, "Unary", "quick"); err != nil {
 			return err
 		}

@@ -22,7 +22,7 @@ RATIO = "2.5\N{MULTIPLICATION SIGN}"
 #: Answers as the Go of Debian 12 does.
 OLD_GO = """#!/bin/sh
 [ "$1" = env ] && echo go1.19.8 && exit
-echo "go.mod:3: invalid go version '1.26.0': must match format 1.23" >&2
+echo "go.mod:3: invalid go version '1.27.0': must match format 1.23" >&2
 exit 1
 """
 
