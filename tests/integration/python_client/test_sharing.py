@@ -23,7 +23,6 @@ from zetcd.testing import Cluster
 
 pytestmark = [
     pytest.mark.integration,
-    pytest.mark.filterwarnings("ignore:.*fork.*:DeprecationWarning"),
 ]
 
 

@@ -63,10 +63,9 @@ STATUS = NodeStatus(
 @pytest.fixture
 def supervisor(tmp_path: Path) -> Iterator[Callable[[bytes], Config]]:
     """Return a function that makes a control socket respond to the next request with the given bytes."""
-    child = 0
+    children = []
 
     def answer(body: bytes) -> Config:
-        nonlocal child
         child = os.fork()
         if child == 0:
             with zmq.Context() as context, context.socket(zmq.REP) as socket:
@@ -75,13 +74,15 @@ def supervisor(tmp_path: Path) -> Iterator[Callable[[bytes], Config]]:
                 socket.send(body)
                 socket.poll(30_000)
             os._exit(0)
+        children.append(child)
         while not (tmp_path / CONTROL_NAME).exists():
             os.sched_yield()
         return Config(name="a", runtime_dir=str(tmp_path))
 
     yield answer
-    os.kill(child, 9)
-    os.waitpid(child, 0)
+    for child in children:
+        os.kill(child, 9)
+        os.waitpid(child, 0)
 
 
 def test_asks_the_control_socket(supervisor: Callable[[bytes], Config]) -> None:
