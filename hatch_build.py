@@ -90,7 +90,7 @@ class CustomBuildHook(BuildHookInterface[Any]):
         return [
             *imported,
             *self.config["compile-needs"],
-            *(["ziglang==0.15.*"] if _machine() else []),
+            *(["ziglang==0.17.*"] if _machine() else []),
         ]
 
     def initialize(self, version: str, build_data: dict[str, Any]) -> None:
