@@ -160,16 +160,13 @@ impl Mechanism for Curve {
     }
 
     fn answer(&mut self, command: &[u8]) -> std::result::Result<Option<Vec<u8>>, Broken> {
-        if let Some(welcome) = command.strip_prefix(b"\x07WELCOME") {
-            if !self.is_welcomed {
-                return self.initiate(welcome).map(Some);
+        match (command.strip_prefix(b"\x07WELCOME"), command.strip_prefix(b"\x05READY")) {
+            (Some(welcome), _) if !self.is_welcomed => self.initiate(welcome).map(Some),
+            (_, Some(ready)) if self.is_welcomed => {
+                self.decrypt(b"CurveZMQREADY---", ready).map(|_| None)
             }
-        } else if let Some(ready) = command.strip_prefix(b"\x05READY") {
-            if self.is_welcomed {
-                return self.decrypt(b"CurveZMQREADY---", ready).map(|_| None);
-            }
+            _ => Err(Broken::new("a command that does not belong in the handshake")),
         }
-        Err(Broken::new("a command that does not belong in the handshake"))
     }
 
     fn seal(&mut self, message: &[u8]) -> Vec<u8> {

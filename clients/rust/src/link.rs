@@ -78,10 +78,10 @@ impl Link {
     pub fn follow(&mut self, session: &mut impl Dialogue, now: Instant) {
         if self.connection != session.connection() {
             #[cfg(feature = "curve")]
-            if let (Some(keyring), Some(old)) = (&mut self.keyring, self.connection) {
-                if self.zmtp.is_open() {
-                    keyring.accepted(old.endpoint);
-                }
+            if let (Some(keyring), Some(old)) = (&mut self.keyring, self.connection)
+                && self.zmtp.is_open()
+            {
+                keyring.accepted(old.endpoint);
             }
             self.connection = session.connection();
             self.written = 0;

@@ -113,7 +113,7 @@ async fn a_lock_has_one_owner_and_its_token_grows() -> Result<()> {
 #[ignore = "needs a cluster"]
 async fn one_lease_holds_a_lock_once() -> Result<()> {
     let (client, name) = (client(), unique("once"));
-    let lease = client.lease(Duration::from_secs(600)).await?;
+    let lease = client.lease(Duration::from_mins(10)).await?;
     let first = lease.lock(&name).await?;
     assert!(lease.try_lock(&name).await?.is_none());
     let (second, released) = tokio::join!(lease.lock(&name), first.unlock());
@@ -131,7 +131,7 @@ async fn one_lease_holds_a_lock_once() -> Result<()> {
 #[ignore = "needs a cluster"]
 async fn a_dropped_lock_does_not_release_the_next_one() -> Result<()> {
     let (client, name) = (client(), unique("again"));
-    let lease = client.lease(Duration::from_secs(600)).await?;
+    let lease = client.lease(Duration::from_mins(10)).await?;
     // A tokio worker runs the most recently spawned task first.
     let rounds = tokio::spawn(async move {
         for _ in 0..10 {
@@ -179,7 +179,7 @@ async fn a_key_ends_with_its_time() -> Result<()> {
 #[ignore = "needs a cluster"]
 async fn an_attempt_that_is_dropped_at_any_await_leaves_no_lock() -> Result<()> {
     let (client, name) = (client(), unique("dropped"));
-    let ttl = Duration::from_secs(3600);
+    let ttl = Duration::from_hours(1);
     let (one, other) = (client.lease(ttl).await?, client.lease(ttl).await?);
     for limit in 1.. {
         let mut turn = Box::pin(async { one.lock(&name).await?.release().await });

@@ -5,6 +5,7 @@ use super::stream::CREDIT;
 use super::*;
 use crate::codec::Wire;
 use crate::messages::*;
+use std::assert_matches;
 use tokio::sync::{mpsc, oneshot};
 
 type Answer = oneshot::Receiver<crate::Result<Message>>;
@@ -64,7 +65,7 @@ impl Scene {
 
     fn welcome(&mut self) {
         let hello = self.sent();
-        assert!(matches!(hello[..], [(kind::HELLO, 0, _)]), "{hello:?}");
+        assert_matches!(hello[..], [(kind::HELLO, 0, _)]);
         let welcome = Welcome {
             request_bytes_max: 1000,
             requests_inflight_max: 100,
@@ -183,9 +184,9 @@ fn a_dropped_write_is_fenced_before_the_next_linearizable_read() {
     let (mut scene, fence) = fencing();
     let _get = scene.call(RangeRequest::new("a"), true);
     let _renewal = scene.call(LeaseKeepAliveRequest { id: 1 }, true);
-    assert!(matches!(scene.sent()[..], [(_, _, Some(Message::LeaseKeepAliveRequest(_)))]));
+    assert_matches!(scene.sent()[..], [(_, _, Some(Message::LeaseKeepAliveRequest(_)))]);
     scene.say(kind::RES, fence, FenceResponse::default());
-    assert!(matches!(scene.sent()[..], [(_, _, Some(Message::RangeRequest(_)))]));
+    assert_matches!(scene.sent()[..], [(_, _, Some(Message::RangeRequest(_)))]);
     assert!(scene.session.guarantee().has_fence());
     assert!(!scene.session.guarantee().has_unfenced_write());
 }
@@ -207,7 +208,7 @@ fn a_fence_stays_pending_while_every_member_refuses_the_session() {
     scene.refuse(0, 0, 2);
     scene.pass(1000);
     scene.welcome();
-    assert!(matches!(scene.sent()[..], [(_, _, Some(Message::FenceRequest(_)))]));
+    assert_matches!(scene.sent()[..], [(_, _, Some(Message::FenceRequest(_)))]);
 }
 
 #[test]
@@ -274,7 +275,7 @@ fn a_client_that_has_slept_opens_a_new_session_before_it_sends_a_change() {
     scene.session.wake(scene.now);
     let _put = scene.call(PutRequest::new("a", "1"), false);
     scene.welcome();
-    assert!(matches!(scene.sent()[..], [(kind::REQ, _, Some(Message::PutRequest(_)))]));
+    assert_matches!(scene.sent()[..], [(kind::REQ, _, Some(Message::PutRequest(_)))]);
 }
 
 #[test]
