@@ -19,11 +19,10 @@
   </licenses>
 
   <properties>
-    <maven.compiler.release>17</maven.compiler.release>
+    <maven.compiler.release>25</maven.compiler.release>
     <project.build.sourceEncoding>UTF-8</project.build.sourceEncoding>
     <schema>${project.basedir}/../../protocol/schema.json</schema>
     <tool.sources>${project.basedir}/src/tool/java</tool.sources>
-    <tool.classes>${project.build.directory}/tool</tool.classes>
     <generated.sources>${project.build.directory}/generated-sources/messages</generated.sources>
   </properties>
 
@@ -36,7 +35,7 @@
     <dependency>
       <groupId>org.junit.jupiter</groupId>
       <artifactId>junit-jupiter</artifactId>
-      <version>5.14.3</version>
+      <version>6.1.3</version>
       <scope>test</scope>
     </dependency>
   </dependencies>
@@ -50,28 +49,28 @@
       </resource>
     </resources>
     <plugins>
-      <!-- The messages are made from the schema: first the generator is compiled, then it runs. -->
+      <plugin>
+        <groupId>org.apache.maven.plugins</groupId>
+        <artifactId>maven-enforcer-plugin</artifactId>
+        <version>3.8.0</version>
+        <executions>
+          <execution>
+            <goals><goal>enforce</goal></goals>
+            <configuration>
+              <rules>
+                <requireJavaVersion><version>${maven.compiler.release}</version></requireJavaVersion>
+                <requireMavenVersion><version>3.10</version></requireMavenVersion>
+              </rules>
+            </configuration>
+          </execution>
+        </executions>
+      </plugin>
+      <!-- Generates the messages from the schema. -->
       <plugin>
         <groupId>org.codehaus.mojo</groupId>
         <artifactId>exec-maven-plugin</artifactId>
-        <version>3.5.1</version>
+        <version>3.8.1</version>
         <executions>
-          <execution>
-            <id>compile-generator</id>
-            <phase>generate-sources</phase>
-            <goals><goal>exec</goal></goals>
-            <configuration>
-              <executable>${java.home}/bin/javac</executable>
-              <arguments>
-                <argument>-d</argument>
-                <argument>${tool.classes}</argument>
-                <argument>-sourcepath</argument>
-                <argument>${tool.sources}</argument>
-                <argument>${tool.sources}/zetcd/tool/Generate.java</argument>
-              </arguments>
-              <testSourceRoot>${tool.sources}</testSourceRoot>
-            </configuration>
-          </execution>
           <execution>
             <id>generate-messages</id>
             <phase>generate-sources</phase>
@@ -79,13 +78,12 @@
             <configuration>
               <executable>${java.home}/bin/java</executable>
               <arguments>
-                <argument>-cp</argument>
-                <argument>${tool.classes}</argument>
-                <argument>zetcd.tool.Generate</argument>
+                <argument>${tool.sources}/zetcd/tool/Generate.java</argument>
                 <argument>${schema}</argument>
                 <argument>${generated.sources}</argument>
               </arguments>
               <sourceRoot>${generated.sources}</sourceRoot>
+              <testSourceRoot>${tool.sources}</testSourceRoot>
             </configuration>
           </execution>
         </executions>
@@ -93,7 +91,7 @@
       <plugin>
         <groupId>org.apache.maven.plugins</groupId>
         <artifactId>maven-compiler-plugin</artifactId>
-        <version>3.14.1</version>
+        <version>3.16.0</version>
         <configuration>
           <!-- The linter of this package: every warning of the compiler, also about Javadoc, is an error. -->
           <compilerArgs>
@@ -107,17 +105,17 @@
       <plugin>
         <groupId>org.apache.maven.plugins</groupId>
         <artifactId>maven-dependency-plugin</artifactId>
-        <version>3.8.1</version>
+        <version>3.11.0</version>
       </plugin>
       <plugin>
         <groupId>org.apache.maven.plugins</groupId>
         <artifactId>maven-resources-plugin</artifactId>
-        <version>3.3.1</version>
+        <version>3.5.0</version>
       </plugin>
       <plugin>
         <groupId>org.apache.maven.plugins</groupId>
         <artifactId>maven-surefire-plugin</artifactId>
-        <version>3.5.4</version>
+        <version>3.7.0</version>
         <configuration>
           <!-- As users run it: a failed assertion of JeroMQ would end its thread. -->
           <enableAssertions>false</enableAssertions>
@@ -129,7 +127,7 @@
       <plugin>
         <groupId>org.apache.maven.plugins</groupId>
         <artifactId>maven-jar-plugin</artifactId>
-        <version>3.4.2</version>
+        <version>3.5.1</version>
         <configuration>
           <archive>
             <manifestEntries>
@@ -141,7 +139,7 @@
       <plugin>
         <groupId>org.apache.maven.plugins</groupId>
         <artifactId>maven-source-plugin</artifactId>
-        <version>3.3.1</version>
+        <version>3.5.0</version>
         <executions>
           <execution>
             <goals><goal>jar-no-fork</goal></goals>
@@ -151,7 +149,7 @@
       <plugin>
         <groupId>org.apache.maven.plugins</groupId>
         <artifactId>maven-install-plugin</artifactId>
-        <version>3.1.4</version>
+        <version>3.2.0</version>
       </plugin>
       <plugin>
         <groupId>org.apache.maven.plugins</groupId>

@@ -186,11 +186,8 @@ def test_java_from_a_package(project: Project) -> None:
     project.run(f"cd {project.clone}\n" + project.block("sh"))
     project.write("pom.xml", _POM % project.block("xml"))
     imports, _, body = project.block("java").partition("\n\n")
-    project.write(
-        "Hello.java",
-        f"{imports}\nclass Hello {{ public static void main(String[] words) throws Exception {{ {body} }} }}",
-    )
-    plugin = "org.apache.maven.plugins:maven-dependency-plugin:3.8.1"
+    project.write("Hello.java", f"{imports}\nvoid main() throws Exception {{ {body} }}")
+    plugin = "org.apache.maven.plugins:maven-dependency-plugin:3.11.0"
     project.run(f"mvn -B -q {plugin}:copy-dependencies")
     command = ["java", "-cp", "target/dependency/*", "Hello.java"]
     assert project.watch(command, b"/shop/job/1") == ["hello", "PUT /shop/job/1"]

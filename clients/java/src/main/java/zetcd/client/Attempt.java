@@ -196,7 +196,7 @@ final class Attempt {
         if (position < answer.responses().size()
                 && answer.responses().get(position) instanceof RangeResponse found
                 && !found.kvs().isEmpty()) {
-            return found.kvs().get(0);
+            return found.kvs().getFirst();
         }
         throw new UnknownOutcomeException("the member answers a transaction with something else");
     }
@@ -210,16 +210,16 @@ final class Attempt {
                 then(client.ask(Requests.get(contest.key), RangeResponse.class), this::checkOwnKey);
                 return;
             }
-            WatchCreateRequest deletion = Requests.watch(found.kvs().get(0).key())
+            WatchCreateRequest deletion = Requests.watch(found.kvs().getFirst().key())
                     .withStartRevision(found.header().revision() + 1)
                     .withFilters(List.of(WatchFilter.NOPUT));
             watch = client.loop.watch(deletion, client.timeoutNanos(), client.loop::run);
-            then(watch.opened, opened -> waitForDeletion());
+            then(watch.opened, _ -> waitForDeletion());
         });
     }
 
     private void waitForDeletion() {
-        then(watch.ready(), ready -> {
+        then(watch.ready(), _ -> {
             if (isDeletionPossible()) {
                 watch.close();
                 waitForTurn();
@@ -233,13 +233,13 @@ final class Attempt {
         try {
             WatchUpdate update = watch.poll();
             return update != null && !update.events().isEmpty();
-        } catch (WatchCompactedException missed) {
+        } catch (WatchCompactedException _) {
             return true;
         }
     }
 
     private boolean isOwnKey(RangeResponse found) {
-        return !found.kvs().isEmpty() && found.kvs().get(0).createRevision() == revision;
+        return !found.kvs().isEmpty() && found.kvs().getFirst().createRevision() == revision;
     }
 
     private void checkOwnKey(RangeResponse own) {
@@ -260,7 +260,7 @@ final class Attempt {
     }
 
     private void giveWay() {
-        release().whenComplete((done, error) -> settle(0, error));
+        release().whenComplete((_, error) -> settle(0, error));
     }
 
     private void settle(long token, Throwable error) {
@@ -303,7 +303,7 @@ final class Attempt {
         CompletableFuture<Void> released = new CompletableFuture<>();
         Future<?> timer = client.loop.after(client.timeoutNanos(), () -> released.completeExceptionally(
                 new UnknownOutcomeException("no answer before the deadline; the key is deleted in the background")));
-        leave().whenComplete((done, error) -> {
+        leave().whenComplete((_, error) -> {
             timer.cancel(false);
             if (error == null || contest.lease.isGone()) {
                 released.complete(null);

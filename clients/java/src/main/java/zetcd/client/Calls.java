@@ -56,7 +56,7 @@ final class Calls {
     }
 
     void begin(long inflightMax, long bytesMax, long now) {
-        this.inflightMax = (int) Math.max(1, Math.min(inflightMax, Integer.MAX_VALUE));
+        this.inflightMax = Math.clamp(inflightMax, 1, Integer.MAX_VALUE);
         this.bytesMax = bytesMax;
         unavailableCount = 0;
         lastAnswer = now;
@@ -137,7 +137,7 @@ final class Calls {
         call.begin(session.nextId(), now);
         inflight.put(call.id, call);
         long millis = TimeUnit.NANOSECONDS.toMillis(call.deadline - now) + 1;
-        long bounded = Math.max(1, Math.min(millis, DEADLINE_MILLIS_MAX));
+        long bounded = Math.clamp(millis, 1, DEADLINE_MILLIS_MAX);
         session.send(Frame.encode(Frame.REQ, call.id, bounded, call.body));
     }
 

@@ -97,7 +97,7 @@ final class Claim {
         current = null;
         cleanUp = done;
         unknown = null;
-        done.whenComplete((nothing, error) -> {
+        done.whenComplete((_, error) -> {
             cleanUp = null;
             // The cleanup waited for any pending fence, so we now know whether the write was fenced.
             if (error == null && mayComeLate && !isChecked && client.loop.hasUnfencedWrite()) {
@@ -132,13 +132,13 @@ final class Claim {
         } else {
             TxnRequest request = new TxnRequest(
                     List.of(Condition.createRevision(key).is(revision)), List.of(Requests.delete(key)), List.of());
-            client.ask(request, TxnResponse.class).whenComplete((response, error) -> ended(revision, error));
+            client.ask(request, TxnResponse.class).whenComplete((_, error) -> ended(revision, error));
         }
     }
 
     private void found(RangeResponse own, Throwable error) {
         if (error == null && !own.kvs().isEmpty()) {
-            delete(own.kvs().get(0).createRevision());
+            delete(own.kvs().getFirst().createRevision());
         } else {
             ended(0, error);
         }

@@ -47,14 +47,12 @@ final class Fence {
      * fenced yet.
      */
     static boolean holdsBack(Request request) {
-        if (request instanceof RangeRequest range) {
-            return !range.serializable();
-        }
-        return !(request instanceof FenceRequest
-                || request instanceof LeaseKeepAliveRequest
-                || request instanceof AuthenticateRequest
-                || request instanceof StatusRequest
-                || request instanceof HealthRequest);
+        return switch (request) {
+            case RangeRequest range -> !range.serializable();
+            case FenceRequest _, LeaseKeepAliveRequest _, AuthenticateRequest _, StatusRequest _, HealthRequest _ ->
+                false;
+            default -> true;
+        };
     }
 
     boolean isPending() {
@@ -92,7 +90,7 @@ final class Fence {
      */
     void tend(long now) {
         if (answer != null && answer.isDone()) {
-            answer.whenComplete((response, error) -> settle((ZetcdException) error));
+            answer.whenComplete((_, error) -> settle((ZetcdException) error));
             answer = null;
             if (pending == null) {
                 session.calls.resume(now);

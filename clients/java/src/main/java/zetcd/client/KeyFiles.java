@@ -42,7 +42,7 @@ public record KeyFiles(Path serverKeysFile, Path keyFile) {
         if (keyFile == null) {
             return new CurveKeys(members, "", "");
         }
-        String secret = keys("keyFile", keyFile, "curve-secret").get(0);
+        String secret = keys("keyFile", keyFile, "curve-secret").getFirst();
         return new CurveKeys(members, publicKey(secret), secret);
     }
 

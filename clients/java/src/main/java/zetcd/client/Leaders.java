@@ -74,7 +74,7 @@ public final class Leaders implements AutoCloseable {
             WatchUpdate update = watch.next(patience);
             unread.addAll(update == null ? List.of() : update.events());
             return update != null;
-        } catch (WatchCompactedException missed) {
+        } catch (WatchCompactedException _) {
             stopWatching();
             return true;
         } catch (ZetcdException error) {
@@ -90,7 +90,7 @@ public final class Leaders implements AutoCloseable {
         } catch (ExecutionException failed) {
             throw (ZetcdException) failed.getCause();
         }
-        KeyValue leader = found.kvs().isEmpty() ? null : found.kvs().get(0);
+        KeyValue leader = found.kvs().isEmpty() ? null : found.kvs().getFirst();
         follow(leader, found.header().revision());
         return leader;
     }

@@ -142,7 +142,7 @@ public final class Lease implements AutoCloseable {
             return;
         }
         client.loop.ask(new LeaseKeepAliveRequest(id), LeaseKeepAliveResponse.class, Math.min(left(), interval()))
-                .whenComplete((renewed, error) -> renewed(renewed, begun));
+                .whenComplete((renewed, _) -> renewed(renewed, begun));
     }
 
     private void renewed(LeaseKeepAliveResponse renewed, long begun) {

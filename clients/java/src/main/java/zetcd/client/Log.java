@@ -24,7 +24,7 @@ record Log(System.Logger logger) {
         try {
             // Replace control characters so that keys and messages from members cannot inject log lines.
             logger.log(level, () -> event + ": " + fields.replaceAll("\\p{Cc}", "?"));
-        } catch (RuntimeException broken) {
+        } catch (RuntimeException _) {
             return; // The client works without its log.
         }
     }

@@ -54,7 +54,7 @@ final class Loop implements AutoCloseable {
         this.callbacks = task -> {
             try {
                 options.executor().execute(task);
-            } catch (RuntimeException rejected) {
+            } catch (RuntimeException _) {
                 task.run();
             }
         };
@@ -81,7 +81,7 @@ final class Loop implements AutoCloseable {
     }
 
     void run(Runnable task) {
-        execute((session, now) -> task.run());
+        execute((_, _) -> task.run());
     }
 
     /** Schedules a task to run on the client's thread after the given delay in nanoseconds. */
@@ -111,7 +111,7 @@ final class Loop implements AutoCloseable {
             return CompletableFuture.failedFuture(
                     new ZetcdException(ErrorKind.REQUEST_TOO_MANY_REQUESTS, 8, Retry.SAFE, detail));
         }
-        pending.outcome.whenComplete((response, error) -> callsCount.decrementAndGet());
+        pending.outcome.whenComplete((_, _) -> callsCount.decrementAndGet());
         return pending.submit();
     }
 
@@ -151,7 +151,7 @@ final class Loop implements AutoCloseable {
         Watch watch = new Watch(request, this, executor);
         execute((session, now) -> session.watches.add(watch, now));
         Future<?> timer = after(nanos, () -> watch.failUnlessCreated(session.obstacle()));
-        watch.opened.whenComplete((made, error) -> {
+        watch.opened.whenComplete((_, error) -> {
             timer.cancel(false);
             if (error != null) {
                 watch.close();
@@ -169,7 +169,7 @@ final class Loop implements AutoCloseable {
         while (thread.isAlive() && Thread.currentThread() != thread) {
             try {
                 thread.join();
-            } catch (InterruptedException interrupted) {
+            } catch (InterruptedException _) {
                 isInterrupted = true;
             }
         }
@@ -210,7 +210,7 @@ final class Loop implements AutoCloseable {
     private void turn() {
         long wakeAt = session.wakeAt();
         long millis = wakeAt == Session.NEVER ? POLL_MILLIS_MAX : TimeUnit.NANOSECONDS.toMillis(wakeAt - now()) + 1;
-        transport.poll(tasks.isEmpty() ? Math.max(0, Math.min(millis, POLL_MILLIS_MAX)) : 0);
+        transport.poll(tasks.isEmpty() ? Math.clamp(millis, 0, POLL_MILLIS_MAX) : 0);
         long now = now();
         // Receive first, so that frames that arrived before the connection was closed are still processed.
         receive(now);

@@ -91,7 +91,7 @@ final class Monitor {
         boolean isUnregistered = channel.isOpen() && !channel.isRegistered();
         if (isUnregistered && wasUnregistered) {
             isStalled = true;
-            loop.execute((session, now) -> session.connectAgain(number));
+            loop.execute((session, _) -> session.connectAgain(number));
         } else {
             loop.after(STALL_CHECK_NANOS, () -> checkForStall(channel, isUnregistered));
         }

@@ -26,7 +26,7 @@ final class Names {
         InetAddress[] addresses = {};
         try {
             addresses = InetAddress.getAllByName(host);
-        } catch (UnknownHostException unknown) {
+        } catch (UnknownHostException _) {
             addresses = new InetAddress[0];
         } finally {
             pending.remove(host);

@@ -33,7 +33,7 @@ enum Probe {
             socket.connect(address, PATIENCE_MILLIS);
             socket.setSoTimeout(PATIENCE_MILLIS);
             return ask(socket);
-        } catch (IOException silent) {
+        } catch (IOException _) {
             return UNKNOWN;
         }
     }

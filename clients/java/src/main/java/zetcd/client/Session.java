@@ -223,7 +223,7 @@ final class Session {
     }
 
     private void goAway(GoAway message, long now) {
-        long millis = Math.max(0, Math.min(message.reconnectAfterMs(), PAUSE_MILLIS_MAX));
+        long millis = Math.clamp(message.reconnectAfterMs(), 0, PAUSE_MILLIS_MAX);
         route.avoid(now + (long) (TimeUnit.MILLISECONDS.toNanos(millis) * (1 + random.nextDouble())));
         long spread = route.hasOthers() ? (long) (GOAWAY_SPREAD * random.nextDouble()) : 0;
         ZetcdException error = new NotConnectedException(route.endpoint() + " goes away: " + message.reason());

@@ -70,8 +70,8 @@ final class Transport implements AutoCloseable {
     private void begin() {
         isBroken = false;
         context = new ZContext();
-        context.setNotificationExceptionHandler((thread, error) -> notice(error));
-        context.setUncaughtExceptionHandler((thread, error) -> isBroken = true);
+        context.setNotificationExceptionHandler((_, error) -> notice(error));
+        context.setUncaughtExceptionHandler((_, _) -> isBroken = true);
         poller = context.createPoller(2);
         poller.register(pipe.source(), ZMQ.Poller.POLLIN);
     }
@@ -107,7 +107,7 @@ final class Transport implements AutoCloseable {
         if (isWoken.compareAndSet(false, true)) {
             try {
                 pipe.sink().write(ByteBuffer.allocate(1));
-            } catch (IOException closed) {
+            } catch (IOException _) {
                 return; // Nobody sleeps any more.
             }
         }
@@ -227,7 +227,7 @@ final class Transport implements AutoCloseable {
             pipe.source().close();
         } catch (IOException error) {
             throw new UncheckedIOException(error);
-        } catch (InterruptedException interrupted) {
+        } catch (InterruptedException _) {
             Thread.currentThread().interrupt();
         }
     }

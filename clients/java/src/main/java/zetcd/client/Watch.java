@@ -98,7 +98,7 @@ public final class Watch implements AutoCloseable, Iterable<Event> {
             needsCare = canOpen() || isCreditDue();
         }
         if (needsCare) {
-            loop.execute((session, now) -> session.watches.tend(this));
+            loop.execute((session, _) -> session.watches.tend(this));
         }
         return next.update;
     }
@@ -154,7 +154,7 @@ public final class Watch implements AutoCloseable, Iterable<Event> {
             public boolean hasNext() {
                 try {
                     return awaitEvent();
-                } catch (InterruptedException interrupted) {
+                } catch (InterruptedException _) {
                     Thread.currentThread().interrupt();
                     return false;
                 }
@@ -198,7 +198,7 @@ public final class Watch implements AutoCloseable, Iterable<Event> {
             isClosed = true;
             notifyAll();
         }
-        loop.execute((session, now) -> {
+        loop.execute((session, _) -> {
             session.watches.close(this);
             tell();
         });

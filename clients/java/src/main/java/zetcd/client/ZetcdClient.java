@@ -72,7 +72,7 @@ public final class ZetcdClient implements AutoCloseable {
     public static <T> T await(CompletableFuture<T> future) {
         try {
             return future.get();
-        } catch (ExecutionException failed) {
+        } catch (ExecutionException _) {
             return join(future);
         } catch (InterruptedException interrupted) {
             Thread.currentThread().interrupt();

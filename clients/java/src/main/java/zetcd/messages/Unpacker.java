@@ -128,7 +128,7 @@ public final class Unpacker {
         ByteBuffer text = ByteBuffer.wrap(buffer, take(length), length);
         try {
             return StandardCharsets.UTF_8.newDecoder().decode(text).toString();
-        } catch (CharacterCodingException error) {
+        } catch (CharacterCodingException _) {
             throw wrong("UTF-8", begin);
         }
     }

@@ -127,7 +127,7 @@ class ClusterTest {
         Lock second = lease.lock(PREFIX + "lock");
         assertFalse(await(client.transaction().when(first.isOwner()).commit()).succeeded());
         assertEquals(await(first.acquire()), await(first.acquire()));
-        assertEquals(first.fencingToken(), await(client.get(first.key())).kvs().get(0).createRevision());
+        assertEquals(first.fencingToken(), await(client.get(first.key())).kvs().getFirst().createRevision());
         assertFalse(await(second.tryAcquire()));
         CompletableFuture<Long> waiting = second.acquire();
         first.close();
@@ -167,7 +167,7 @@ class ClusterTest {
     void threadsThatShareAnElectionTakeTurns() {
         try (Lease lease = await(client.lease(Duration.ofMinutes(10)))) {
             Election shared = lease.election(PREFIX + "leader");
-            long token = await(shared.campaign("a").thenCompose(elected -> shared.campaign("b")));
+            long token = await(shared.campaign("a").thenCompose(_ -> shared.campaign("b")));
             CompletableFuture<Long> waiting = inAnotherThread(() -> shared.campaign("c"));
             assertEquals("b", await(shared.leader()).orElseThrow().value().toString());
             await(shared.resign());

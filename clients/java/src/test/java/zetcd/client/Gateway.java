@@ -83,7 +83,7 @@ final class Gateway implements AutoCloseable {
         isClosing = true;
         try {
             thread.join();
-        } catch (InterruptedException interrupted) {
+        } catch (InterruptedException _) {
             Thread.currentThread().interrupt();
         }
         context.close();

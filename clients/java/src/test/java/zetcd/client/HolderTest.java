@@ -142,7 +142,7 @@ class HolderTest {
         repeatUntil(() -> !await(lock.tryAcquire()) && !warnings().isEmpty());
         repeatUntil(() -> !await(lock.tryAcquire()));
         assertEquals(1, warnings().size());
-        String[] parts = warnings().get(0).split("`");
+        String[] parts = warnings().getFirst().split("`");
         for (String file : List.of("README.md", "src/test/java/zetcd/client/HolderTest.java")) {
             String text = Files.readString(Path.of(file)).replaceAll("\\s+", " ");
             assertTrue(text.contains(parts[1]) && text.contains(parts[3]), file);

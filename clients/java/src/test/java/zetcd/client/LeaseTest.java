@@ -16,7 +16,7 @@ class LeaseTest {
     void lossIsReportedOnceWhileTheClientsThreadIsBlocked() throws Exception {
         Lines log = new Lines(new LinkedBlockingQueue<>());
         Semaphore gate = new Semaphore(0);
-        try (Gateway gateway = new Gateway((frame, answer) -> { });
+        try (Gateway gateway = new Gateway((_, _) -> { });
                 ZetcdClient client = new ZetcdClient(new ClientOptions(gateway.endpoint).withLogger(log))) {
             client.loop.run(gate::acquireUninterruptibly);
             try {
@@ -30,8 +30,8 @@ class LeaseTest {
 
     @Test
     void lossIsReportedDespiteABrokenExecutorButClosingIsNot() throws Exception {
-        try (Gateway gateway = new Gateway((frame, answer) -> { })) {
-            ZetcdClient client = new ZetcdClient(new ClientOptions(gateway.endpoint).withExecutor(task -> {
+        try (Gateway gateway = new Gateway((_, _) -> { })) {
+            ZetcdClient client = new ZetcdClient(new ClientOptions(gateway.endpoint).withExecutor(_ -> {
                 throw new IllegalStateException("the executor has stopped");
             }));
             client.close();

@@ -59,7 +59,7 @@ class ZetcdClientTest {
     @Test
     void deadlineOfAChangeLeavesItsOutcomeUnknown() throws Exception {
         BlockingQueue<Frame> frames = new LinkedBlockingQueue<>();
-        try (Gateway gateway = new Gateway((frame, answer) -> frames.add(frame));
+        try (Gateway gateway = new Gateway((frame, _) -> frames.add(frame));
                 ZetcdClient client = new ZetcdClient(patient(gateway.endpoint))) {
             client.get("a");
             frames.take(); // The session is open.
@@ -77,7 +77,7 @@ class ZetcdClientTest {
     @Test
     void cancelledCallsAreCancelledAtTheMember() throws Exception {
         BlockingQueue<Frame> frames = new LinkedBlockingQueue<>();
-        try (Gateway gateway = new Gateway((frame, answer) -> frames.add(frame));
+        try (Gateway gateway = new Gateway((frame, _) -> frames.add(frame));
                 ZetcdClient client = new ZetcdClient(patient(gateway.endpoint))) {
             CompletableFuture<RangeResponse> call = client.get("a");
             Frame request = frames.take();
@@ -92,11 +92,11 @@ class ZetcdClientTest {
     @Test
     void aWriteThatItsCallerGivesUpIsFencedBeforeTheNextRead() throws Exception {
         BlockingQueue<Frame> frames = new LinkedBlockingQueue<>();
-        try (Gateway gateway = new Gateway((frame, answer) -> frames.add(frame));
+        try (Gateway gateway = new Gateway((frame, _) -> frames.add(frame));
                 ZetcdClient client = new ZetcdClient(patient(gateway.endpoint))) {
             gateway.fenceSecret = Bytes.of("secret");
             CompletableFuture<PutResponse> put = client.put("a", "1");
-            put.whenComplete((response, error) -> client.get("a"));
+            put.whenComplete((_, _) -> client.get("a"));
             long id = frames.take().requestId();
             put.completeExceptionally(new TimeoutException());
             assertEquals(Frame.CANCEL, frames.take().type());
@@ -106,7 +106,7 @@ class ZetcdClientTest {
 
     @Test
     void anInterruptEndsAwaitAndCancelsTheCall() throws Exception {
-        try (Gateway gateway = new Gateway((frame, answer) -> { });
+        try (Gateway gateway = new Gateway((_, _) -> { });
                 ZetcdClient client = new ZetcdClient(patient(gateway.endpoint))) {
             CompletableFuture<PutResponse> put = client.put("a", "1");
             Thread.currentThread().interrupt();
@@ -199,7 +199,7 @@ class ZetcdClientTest {
 
     @Test
     void tooManyCallsFailAtOnce() throws Exception {
-        try (Gateway gateway = new Gateway((frame, answer) -> { });
+        try (Gateway gateway = new Gateway((_, _) -> { });
                 ZetcdClient client = new ZetcdClient(patient(gateway.endpoint).withLimits(1, 1 << 20))) {
             client.get("a");
             ZetcdException error = assertThrows(ZetcdException.class, () -> await(client.get("b")));
@@ -210,7 +210,7 @@ class ZetcdClientTest {
     @Test
     void closingEndsWhatWaits() throws Exception {
         BlockingQueue<Frame> frames = new LinkedBlockingQueue<>();
-        try (Gateway gateway = new Gateway((frame, answer) -> frames.add(frame))) {
+        try (Gateway gateway = new Gateway((frame, _) -> frames.add(frame))) {
             ZetcdClient client = new ZetcdClient(patient(gateway.endpoint));
             CompletableFuture<PutResponse> put = client.put("a", "1");
             frames.take();
@@ -224,7 +224,7 @@ class ZetcdClientTest {
     @Test
     void anExecutorThatRefusesHoldsUpNobody() throws Exception {
         try (Gateway gateway = new Gateway(ZetcdClientTest::answer);
-                ZetcdClient client = new ZetcdClient(patient(gateway.endpoint).withExecutor(task -> {
+                ZetcdClient client = new ZetcdClient(patient(gateway.endpoint).withExecutor(_ -> {
                     throw new RejectedExecutionException();
                 }))) {
             assertEquals(7, await(client.get("a")).header().revision());

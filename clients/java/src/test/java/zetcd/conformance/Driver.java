@@ -110,7 +110,7 @@ public final class Driver {
                     .thenApply(done -> Map.of("revision", Long.toString(done.header().revision())));
             case "authenticate" -> client.call(new AuthenticateRequest((String) command.get("user"))
                             .withPassword((String) command.get("password")), AuthenticateResponse.class)
-                    .thenApply(done -> Map.of());
+                    .thenApply(_ -> Map.of());
             case "get" -> client.get(key).thenApply(Driver::described);
             case "watch" -> watch(Requests.watch(key)
                     .withStartRevision(command.get("start_revision") instanceof String start ? Long.parseLong(start) : 0)
@@ -118,7 +118,7 @@ public final class Driver {
             case "lock", "try_lock" -> livingLease(command).thenCompose(each -> lock(each.lock(key), handle, command));
             case "unlock" -> acquired == null
                     ? CompletableFuture.completedFuture(Map.of())
-                    : acquired.release().thenApply(done -> Map.of());
+                    : acquired.release().thenApply(_ -> Map.of());
             case "is_held" -> CompletableFuture.completedFuture(Map.of("held", acquired != null && acquired.isHeld()));
             case "end_lease" -> endLease();
             case "has_fence" -> CompletableFuture.completedFuture(Map.of("fence", client.hasFence()));
@@ -146,7 +146,7 @@ public final class Driver {
         CompletableFuture<?> ended =
                 lease == null ? CompletableFuture.completedFuture(null) : lease.thenAcceptAsync(Lease::close, THREADS);
         lease = null;
-        return ended.thenApply(done -> Map.of());
+        return ended.thenApply(_ -> Map.of());
     }
 
     private CompletableFuture<?> lock(Lock lock, Object handle, Map<?, ?> command) {

@@ -70,26 +70,20 @@ class VectorsTest {
     }
 
     private static void pack(Object value, Packer out) {
-        if (value instanceof List<?> list) {
-            out.array(list.size());
-            list.forEach(each -> pack(each, out));
-        } else if (value instanceof Map<?, ?> map && map.containsKey("hex")) {
-            out.bytes(Bytes.of(HexFormat.of().parseHex((String) map.get("hex"))));
-        } else if (value instanceof Map<?, ?> map) {
-            String number = (String) map.get("int");
-            if (number.startsWith("-")) {
-                out.integer(Long.parseLong(number));
-            } else {
-                out.unsigned(Long.parseUnsignedLong(number));
+        switch (value) {
+            case List<?> list -> {
+                out.array(list.size());
+                list.forEach(each -> pack(each, out));
             }
-        } else if (value instanceof String text) {
-            out.string(text);
-        } else if (value instanceof Boolean flag) {
-            out.bool(flag);
-        } else if (value == null) {
-            out.nullable(null);
-        } else {
-            out.integer((Long) value);
+            case Map<?, ?> map when map.get("hex") instanceof String hex ->
+                out.bytes(Bytes.of(HexFormat.of().parseHex(hex)));
+            case Map<?, ?> map when map.get("int") instanceof String number && number.startsWith("-") ->
+                out.integer(Long.parseLong(number));
+            case Map<?, ?> map -> out.unsigned(Long.parseUnsignedLong((String) map.get("int")));
+            case String text -> out.string(text);
+            case Boolean flag -> out.bool(flag);
+            case null -> out.nullable(null);
+            default -> out.integer((Long) value);
         }
     }
 
@@ -112,7 +106,7 @@ class VectorsTest {
     private static void readOrRefuse(byte[] bytes) {
         try {
             Frame.decode(bytes).body(Message.class);
-        } catch (MalformedException refused) {
+        } catch (MalformedException _) {
             return; // Any other exception fails the test.
         }
     }

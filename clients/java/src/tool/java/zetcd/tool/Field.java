@@ -52,7 +52,7 @@ record Field(Map<String, Object> described) {
 
     /** Returns the name of the sealed interface that represents a union type. */
     private static String union(Object options) {
-        Object first = Generate.list(options).get(0);
+        Object first = Generate.list(options).getFirst();
         if (first instanceof String) {
             return "Operand";
         }

@@ -86,7 +86,7 @@ public final class Generate {
     }
 
     private void family(String name, String about, String body, List<String> members) throws IOException {
-        members.forEach(each -> families.computeIfAbsent(each, key -> new ArrayList<>()).add(name));
+        members.forEach(each -> families.computeIfAbsent(each, _ -> new ArrayList<>()).add(name));
         String permits = String.join(",\n                ", members);
         write(name, """
                 package zetcd.messages;

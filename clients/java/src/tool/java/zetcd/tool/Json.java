@@ -43,29 +43,30 @@ public final class Json {
     }
 
     private static void write(Object value, StringBuilder out) {
-        if (value instanceof Map<?, ?> map) {
-            String separator = "{";
-            for (Map.Entry<?, ?> entry : map.entrySet()) {
-                out.append(separator);
-                write(entry.getKey(), out);
-                out.append(": ");
-                write(entry.getValue(), out);
-                separator = ", ";
+        switch (value) {
+            case Map<?, ?> map -> {
+                String separator = "{";
+                for (Map.Entry<?, ?> entry : map.entrySet()) {
+                    out.append(separator);
+                    write(entry.getKey(), out);
+                    out.append(": ");
+                    write(entry.getValue(), out);
+                    separator = ", ";
+                }
+                out.append(map.isEmpty() ? "{}" : "}");
             }
-            out.append(map.isEmpty() ? "{}" : "}");
-        } else if (value instanceof Iterable<?> list) {
-            String separator = "";
-            out.append('[');
-            for (Object each : list) {
-                out.append(separator);
-                write(each, out);
-                separator = ", ";
+            case Iterable<?> list -> {
+                String separator = "";
+                out.append('[');
+                for (Object each : list) {
+                    out.append(separator);
+                    write(each, out);
+                    separator = ", ";
+                }
+                out.append(']');
             }
-            out.append(']');
-        } else if (value instanceof CharSequence characters) {
-            quote(characters, out);
-        } else {
-            out.append(value);
+            case CharSequence characters -> quote(characters, out);
+            case null, default -> out.append(value);
         }
     }
 
