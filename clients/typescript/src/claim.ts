@@ -110,12 +110,10 @@ export class Claim {
     isPatient: boolean,
     signal: AbortSignal,
   ): Promise<Claim | undefined> {
-    const ofLease = claims.get(lease) ?? new Map<string, Claim>();
-    claims.set(lease, ofLease);
+    const ofLease = claims.getOrInsertComputed(lease, () => new Map());
     for (;;) {
       signal.throwIfAborted();
-      const claim = ofLease.get(key.toString("hex")) ?? new Claim(context, lease, key);
-      ofLease.set(key.toString("hex"), claim);
+      const claim = ofLease.getOrInsertComputed(key.toString("hex"), () => new Claim(context, lease, key));
       if (claim.#state === "free") return claim.#use();
       if (claim.#state === "used" && !isPatient) return undefined;
       await until(claim.#waiting, signal);

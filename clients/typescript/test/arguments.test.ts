@@ -3,7 +3,7 @@ import assert from "node:assert/strict";
 import { test } from "node:test";
 
 import { Client, compare, op } from "../src/index.js";
-import { connected, header, resolvable, type Answer } from "./gateway.js";
+import { connected, header, type Answer } from "./gateway.js";
 
 /** Hides a value from the type checker, as plain JavaScript does. */
 const js = (value: unknown): never => value as never;
@@ -83,7 +83,7 @@ const waits: Record<string, (client: Client) => Promise<unknown>> = {
 
 for (const [name, wait] of Object.entries(waits)) {
   test(`${name} gives up at its timeout, and leaves the queue`, async (context) => {
-    const left = resolvable<undefined>();
+    const left = Promise.withResolvers<undefined>();
     const revoked = (): boolean => {
       left.resolve(undefined);
       return true;

@@ -12,7 +12,7 @@ import { curveKeyPair } from "zeromq";
 import { Client, compare, op, prefixEnd, ZetcdError } from "../src/index.js";
 import { keySource } from "../src/keys.js";
 import { FRAMES } from "../src/messages.js";
-import { connected, Gateway, header, resolvable, type Answer, type Received } from "./gateway.js";
+import { connected, Gateway, header, type Answer, type Received } from "./gateway.js";
 
 const fails = (reason: string, outcome: string) => (error: unknown) => {
   assert.ok(error instanceof ZetcdError);
@@ -48,7 +48,7 @@ test("a change without an answer has an unknown outcome, a read has none", async
 
 test("an aborted call fails with the reason of its signal, and the server is told", async (context) => {
   const abort = new AbortController();
-  const canceled = resolvable<number>();
+  const canceled = Promise.withResolvers<number>();
   const [client] = await connected(context, ({ type, id }) => {
     if (type === FRAMES.CANCEL) canceled.resolve(id);
     else abort.abort(new Error("enough"));
@@ -158,7 +158,7 @@ test("many watches may use their credit while the client has no turn", async (co
 });
 
 test("a closed client ends what waits for it", async (context) => {
-  const sent = resolvable<undefined>();
+  const sent = Promise.withResolvers<undefined>();
   const [client] = await connected(context, () => {
     sent.resolve(undefined);
   });
@@ -253,7 +253,7 @@ test("nextRevision is the first revision that the loop has not finished", async 
 
 test("a lock with a lease of its own is released in the background after a refusal", async (context) => {
   let revocations = 0;
-  const revoked = resolvable<undefined>();
+  const revoked = Promise.withResolvers<undefined>();
   const [client] = await connected(context, (received, gateway) => {
     const { kind } = received.message;
     const oldest = { kind: "RangeResponse", header, kvs: [{ key: "job/1", createRevision: header.revision }] };

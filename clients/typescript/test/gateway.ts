@@ -96,12 +96,3 @@ export async function connected(
   });
   return [client, gateway];
 }
-
-/** Returns a promise together with the function that resolves it. */
-export function resolvable<T>(): { readonly promise: Promise<T>; resolve: (value: T) => void } {
-  let resolve!: (value: T) => void;
-  const promise = new Promise<T>((settle) => {
-    resolve = settle;
-  });
-  return { promise, resolve };
-}

@@ -36,13 +36,8 @@ socket.onerror = (event) => console.error(event.message);
 
 
 @pytest.fixture(scope="module")
-def node() -> list[str]:
-    """Return the command that runs Node.js with WebSocket support."""
-    program = shutil.which("node")
-    command = [program or "node", "--experimental-websocket"]
-    if program is None or subprocess.run([*command, "-e", ""], check=False).returncode:
-        pytest.skip("there is no Node.js with WebSocket (20.10 or newer)")
-    return command
+def node() -> str:
+    return shutil.which("node") or pytest.skip("node is not installed")
 
 
 def heard(process: subprocess.Popen[str]) -> Iterator[dict[str, Any]]:
@@ -51,17 +46,17 @@ def heard(process: subprocess.Popen[str]) -> Iterator[dict[str, Any]]:
 
 
 def asked(
-    node: list[str], cluster: Cluster, path: str, message: object, count: int
+    node: str, cluster: Cluster, path: str, message: object, count: int
 ) -> subprocess.Popen[str]:
     url = f"ws://127.0.0.1:{cluster.followers()[0].client_port}{path}"
     return subprocess.Popen(
-        [*node, "-e", _SCRIPT, url, json.dumps(message), str(count)],
+        [node, "-e", _SCRIPT, url, json.dumps(message), str(count)],
         stdout=subprocess.PIPE,
         text=True,
     )
 
 
-def test_a_watch_from_node(node: list[str], etcd_cluster: Cluster, client: EtcdClient) -> None:
+def test_a_watch_from_node(node: str, etcd_cluster: Cluster, client: EtcdClient) -> None:
     key = b"web-socket/watch"
     create = {"create_request": {"key": b64(key)}}
     with asked(node, etcd_cluster, "/v3/watch", create, 3) as process:
@@ -76,7 +71,7 @@ def test_a_watch_from_node(node: list[str], etcd_cluster: Cluster, client: EtcdC
         assert next(lines) == {"closed": 1000, "clean": True}
 
 
-def test_a_lease_from_node(node: list[str], etcd_cluster: Cluster, client: EtcdClient) -> None:
+def test_a_lease_from_node(node: str, etcd_cluster: Cluster, client: EtcdClient) -> None:
     lease = client.call("Lease.LeaseGrant", pb.LeaseGrantRequest(TTL=60), pb.LeaseGrantResponse)
     message = {"ID": str(lease.ID)}
     with asked(node, etcd_cluster, "/v3/lease/keepalive", message, 1) as process:
