@@ -46,7 +46,7 @@ _MAVEN = _Limits(
     600,
     (
         *("Could not transfer", "Could not resolve", "could not be resolved", "Could not find"),
-        *("release version 11 not supported", "Unknown host", "No plugin found"),
+        *("release version 25 not supported", "Unknown host", "No plugin found"),
     ),
 )
 

@@ -111,12 +111,14 @@ async fn leases(client: &mut Client) -> Result<(), Error> {
         (left.granted_ttl(), left.keys()),
         (600, &[b"rs/leased".to_vec()][..])
     );
-    assert!(client
-        .leases()
-        .await?
-        .leases()
-        .iter()
-        .any(|each| each.id() == lease));
+    assert!(
+        client
+            .leases()
+            .await?
+            .leases()
+            .iter()
+            .any(|each| each.id() == lease)
+    );
     client.lease_revoke(lease).await?;
     assert_eq!(client.get("rs/leased", None).await?.count(), 0);
     refused(
