@@ -1,4 +1,4 @@
-"""Exercises every dependency in one scenario. `make suite NAME=test-lowest` runs it with their minimum versions."""
+"""Exercises every dependency in one scenario."""
 
 from __future__ import annotations
 

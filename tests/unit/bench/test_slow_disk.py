@@ -15,16 +15,21 @@ from tests.unit.bench.samples import measurement, session
 from tests.wording import mentions
 
 _SYNCING = """
-import os, sys, time
+import ctypes, os, sys, time
 from concurrent.futures import ThreadPoolExecutor
 file = os.open(sys.argv[1], os.O_CREAT | os.O_WRONLY)
 def sync(call):
     began = time.monotonic()
     call(file)
     return time.monotonic() - began
+# Portable builds of Python lack pwritev2.
+RWF_DSYNC, RWF_APPEND = 0x2, 0x10
+def pwritev2(file, flags):
+    vector = (ctypes.c_char_p * 2)(b"x", 1)
+    assert ctypes.CDLL(None).pwritev2(file, vector, 1, ctypes.c_long(0), flags) == 1
 os.write(file, b"x")
-os.pwritev(file, [b"x"], 0, os.RWF_APPEND)
-calls = (os.fdatasync, os.fsync, lambda file: os.pwritev(file, [b"x"], 0, os.RWF_DSYNC))
+pwritev2(file, RWF_APPEND)
+calls = (os.fdatasync, os.fsync, lambda file: pwritev2(file, RWF_DSYNC))
 if os.fork() == 0:
     print(list(ThreadPoolExecutor(3).map(sync, calls)), flush=True)
     os._exit(0)
