@@ -51,7 +51,7 @@ def mount_variables(tmp_path):
     subprocess.run(["cc", "-std=gnu23", "-shared", "-fPIC", source, "-o", library], check=True)
     variables = {"LD_PRELOAD": str(library), "MOUNT_PATH": str(tmp_path)}
     if run_python(_STAT_RENAMED, tmp_path / "probe", variables) == 0:
-        pytest.skip("this Python does not call fstat64, which needs glibc 2.33")
+        pytest.skip("this Python does not call the preloaded fstat")
     return variables
 
 

@@ -44,3 +44,9 @@ int fstat64(int file, struct stat64 *status)
     errno = ENOENT;
     return -1;
 }
+
+/* A program that was built for a glibc older than 2.33, as portable builds of Python are, calls this instead. */
+int __fxstat64(int, int file, struct stat64 *status)
+{
+    return fstat64(file, status);
+}
