@@ -6,14 +6,17 @@ import re
 import tomllib
 from pathlib import Path
 
+from packaging.version import Version
+
 from zetcd.gateway.etcd.proto import rpc_pb2
 
 PROJECT = Path(__file__).parents[2] / "pyproject.toml"
 
 
-def test_the_lowest_protobuf_is_that_of_the_generated_modules() -> None:
+def test_the_lowest_protobuf_can_import_the_generated_modules() -> None:
     """The generated modules fail to import with an older protobuf runtime."""
     generated = re.search(r"Protobuf Python Version: ([\d.]+)", Path(rpc_pb2.__file__).read_text())
     assert generated is not None
     dependencies = tomllib.loads(PROJECT.read_text())["project"]["dependencies"]
-    assert f"protobuf>={generated[1]}" in dependencies
+    (lowest,) = re.findall(r"protobuf>=([\d.]+)", " ".join(dependencies))
+    assert Version(lowest) >= Version(generated[1])
