@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import json
 import shutil
+import urllib.error
 import urllib.request
 from concurrent.futures import ThreadPoolExecutor
 
@@ -27,6 +28,9 @@ def revision_from_json(node: Node) -> int | None:
     try:
         with urllib.request.urlopen(url, b"{}", PATIENCE_SECONDS) as response:
             return int(json.load(response)["header"].get("revision", 0)) or -1
+    except urllib.error.HTTPError as error:
+        error.close()
+        return None
     except OSError:
         return None
 

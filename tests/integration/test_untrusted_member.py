@@ -3,12 +3,12 @@
 from __future__ import annotations
 
 import shutil
-import urllib.request
 from pathlib import Path
 
 import pytest
 
 from tests.integration.cluster import Cluster, Node, wait_until
+from tests.integration.monitoring import get
 from zetcd.client import Client
 from zetcd.errors import Unhealthy, ZetcdError
 
@@ -55,7 +55,6 @@ def test_without_a_quorum_a_rebuilt_store_is_served_and_an_empty_one_is_not(tmp_
 
 def is_alive(node: Node) -> bool:
     try:
-        with urllib.request.urlopen(f"http://127.0.0.1:{node.client_port}/livez") as answer:
-            return answer.read() == b"ok\n"
+        return get(node, "/livez") == (200, "ok\n")
     except OSError:
         return False

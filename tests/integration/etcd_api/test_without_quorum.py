@@ -85,7 +85,8 @@ def fetch(url: str) -> tuple[int, bytes]:
         with urllib.request.urlopen(url, timeout=30) as answer:
             return answer.status, answer.read()
     except urllib.error.HTTPError as error:
-        return error.code, error.read()
+        with error:
+            return error.code, error.read()
 
 
 def ending(client: EtcdClient, name: str, request: Message) -> tuple[grpc.StatusCode, str] | None:

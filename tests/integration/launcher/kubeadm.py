@@ -68,7 +68,8 @@ class ControlPlaneNode:
             with urllib.request.urlopen(url) as answer:
                 return int(answer.status)
         except urllib.error.HTTPError as error:
-            return error.code
+            with error:
+                return error.code
         except urllib.error.URLError:
             return 0
 

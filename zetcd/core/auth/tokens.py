@@ -16,7 +16,7 @@ from __future__ import annotations
 import binascii
 import hmac
 import struct
-from base64 import urlsafe_b64decode, urlsafe_b64encode
+from base64 import urlsafe_b64encode
 from typing import Final, NamedTuple, Protocol
 
 from zetcd.core.auth.permissions import AuthRecords
@@ -50,7 +50,7 @@ def make_token(key: bytes, user: str, *, issued_at: int, auth_revision: int, non
     """Create a token for a user whose password has been verified."""
     signed = _HEAD.pack(_VERSION, issued_at, auth_revision, nonce) + user.encode()
     packed = signed + hmac.digest(key, signed, "sha256")
-    return urlsafe_b64encode(packed).rstrip(b"=").decode()
+    return urlsafe_b64encode(packed, padded=False).decode()
 
 
 def read_token(text: str) -> SimpleToken | None:
@@ -58,14 +58,14 @@ def read_token(text: str) -> SimpleToken | None:
     if len(text) > TOKEN_CHARS_MAX or not text.isascii():
         return None
     try:
-        packed = urlsafe_b64decode(text + "=" * (-len(text) % 4))
+        packed = binascii.a2b_base64(text, padded=False, alphabet=binascii.URLSAFE_BASE64_ALPHABET)
         signed, mac = packed[:-_MAC_BYTES], packed[-_MAC_BYTES:]
         version, issued_at, auth_revision, nonce = _HEAD.unpack_from(signed)
         user = signed[_HEAD.size :].decode()
     except binascii.Error, struct.error, UnicodeDecodeError:
         return None
     # The base64 decoder ignores unknown characters. Without this check, the same token would have many valid encodings.
-    is_only_text = urlsafe_b64encode(packed).rstrip(b"=").decode() == text
+    is_only_text = urlsafe_b64encode(packed, padded=False).decode() == text
     if version != _VERSION or not user or not is_only_text:
         return None
     return SimpleToken(user, issued_at, auth_revision, nonce, signed, mac)

@@ -53,6 +53,11 @@ def test_a_token_has_one_text_only() -> None:
         assert read_token(text) is None
 
 
+def test_the_other_base64_alphabet_is_refused_without_a_warning_in_the_log() -> None:
+    for character in "+/":
+        assert read_token(VECTOR[:9] + character + VECTOR[10:]) is None
+
+
 def test_the_longest_name_fits() -> None:
     token = token_of("x" * NAME_BYTES_MAX)
     assert len(token) <= TOKEN_CHARS_MAX
