@@ -17,6 +17,7 @@ from tests.manual.procedures import PROFILE, bucket, deployed, installed
 from tests.manual.scene import Outcome
 from tests.manual.sequences import play, run_disaster
 from tests.manual.systemd_machines import why_no_systemd
+from tests.wording import mentions
 
 pytestmark = [pytest.mark.integration, pytest.mark.timeout(1200)]
 
@@ -47,6 +48,21 @@ def test_a_disaster_ends_with_the_copy_that_the_plan_named(this_release, seed, o
 def test_a_short_sequence_ends_with_a_restore(this_release):
     with deployed(this_release, 1) as site:
         play(site, [methodcaller("init", "disk"), methodcaller("move_archive", "bucket")])
+
+
+@pytest.mark.systemd
+def test_init_refuses_a_python_that_the_services_cannot_read(both_releases):
+    with deployed(both_releases, 1) as site:
+        machine = site.boot("node1")
+        for folder, expected in (("/home/somebody", 3), ("/srv/private", 1)):
+            code, said = machine.type(f"""{bucket("one")}
+mkdir -m 700 {folder}
+ln -s "$(python3.15 -c 'import sys; print(sys.prefix)')" {folder}/python
+{folder}/python/bin/python3.15 -m venv --without-pip /opt/python{expected}
+PYTHONPATH=/opt/zetcd/current:$(echo /opt/zetcd/lib/*/site-packages) \\
+  /opt/python{expected}/bin/python -m zetcd init --archive s3://backups/zetcd""")
+            assert code == expected, said
+            assert mentions(said, f"{folder}/python", "-m venv --clear /opt/zetcd"), said
 
 
 @pytest.mark.systemd

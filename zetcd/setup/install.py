@@ -10,6 +10,7 @@ import secrets
 import shlex
 import shutil
 import socket
+import sys
 import time
 from collections.abc import Mapping, Sequence
 from contextlib import suppress
@@ -38,6 +39,11 @@ _OWN_FILES: Final = (
 )  # fmt: skip
 #: Directories that the systemd units make inaccessible to the services.
 _HIDDEN: Final = ("/root", "/home", "/tmp", "/var/tmp")  # noqa: S108 - nothing is written there
+_PYTHON_ADVICE: Final = (
+    f"install a Python that every user can read outside {', '.join(_HIDDEN)}, run "
+    "`/usr/local/bin/python3.15 -m venv --clear /opt/zetcd`, and install zetcd there again. "
+    'See "Install Python" in: zetcd manual setup'
+)
 
 
 class InstallPlan(NamedTuple):
@@ -137,10 +143,16 @@ def prepare_user(host: Host, access: ArchiveAccess | None = None) -> None:
         if is_hidden(path):
             text = f"the zetcd services cannot access {path}; choose a location outside {', '.join(_HIDDEN)}"
             raise SetupError(text, ExitCode.CONFIG)
+    # A virtual environment only links to its Python, so it can be visible while its Python is not.
+    python = Path(sys.base_prefix)
+    if hidden := next(filter(is_hidden, (python, python.resolve())), None):
+        text = f"the zetcd services cannot access the Python in {hidden}; {_PYTHON_ADVICE}"
+        raise SetupError(text, ExitCode.CONFIG)
     # Ownership on a shared file system is based on numeric uids, so reuse the uid that owns the archive directory.
     host.make_user(directory.stat().st_uid if directory else 0)
     if not host.can_member_run(*program(), "--version"):
-        raise SetupError(f"user {USER} cannot run {program()[0]}; install zetcd in /opt/zetcd")
+        text = f"user {USER} cannot run {program()[0]} or its Python in {python}; {_PYTHON_ADVICE}"
+        raise SetupError(text)
     if directory is not None:
         _prepare_archive_directory(host, directory)
 
