@@ -18,18 +18,10 @@ from tests.manual.systemd_machines import why_no_systemd
 ROOT = Path(__file__).parents[2]
 
 
-def download_packages(directory: Path) -> Path:
+def download_packages(directory: Path, sources: Path = ROOT) -> Path:
     """Download zetcd's dependencies into ``directory``, because the machines cannot reach the package index."""
-    pip = [
-        str(ROOT / ".venv/bin/python"),
-        "-m",
-        "pip",
-        "download",
-        "--quiet",
-        "--dest",
-        str(directory),
-    ]
-    code, said = run_bounded([*pip, "--requirement", "requirements.lock"], ROOT, 300)
+    pip = [str(sources / ".venv/bin/pip"), "download", "--quiet", "--dest", str(directory)]
+    code, said = run_bounded([*pip, "--requirement", "requirements.lock"], sources, 300)
     if code == 0:
         # Download the `backup` extra separately, because pip does not allow mixing requirements with and without
         # hashes.

@@ -9,7 +9,7 @@ from __future__ import annotations
 import compileall
 import re
 import shutil
-import venv
+import subprocess
 from contextlib import suppress
 from importlib import metadata
 from pathlib import Path
@@ -17,7 +17,7 @@ from pathlib import Path
 import zetcd
 from tests.compatibility import released
 from tests.compatibility.record import RELEASES
-from tests.manual.machines import Machine
+from tests.manual.machines import PYTHON, Machine
 
 ROOT = Path(__file__).parents[2]
 CURRENT, PREVIOUS = "current", "0.5.0"
@@ -26,7 +26,7 @@ _LINK = "/opt/zetcd-release"
 
 def build(directory: Path, *, with_previous: bool) -> None:
     """Create the installation in ``directory``."""
-    venv.create(directory, symlinks=True)
+    subprocess.run([PYTHON, "-m", "venv", "--without-pip", directory], check=True)
     (packages,) = directory.glob("lib/python3*/site-packages")
     locked = re.findall(r"^([\w.-]+)==", (ROOT / "requirements.lock").read_text(), re.MULTILINE)
     for name in (*locked, "obstore", "pyrage", "typing_extensions"):

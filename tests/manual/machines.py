@@ -25,6 +25,9 @@ from tests.bounded import run_bounded
 BLOCK_SECONDS = 300
 #: The administrator's home directory. It contains only the settings that the manual creates.
 HOME = "/srv/administrator"
+PATH = "/usr/local/sbin:/usr/local/bin:/usr/sbin:/usr/bin:/sbin:/bin"
+#: The Python that the machines find. The tests' own may be in a home directory, which services cannot read.
+PYTHON = shutil.which("python3.15", path=PATH)
 _STAND_INS = {"systemctl": "systemctl.py", "journalctl": "systemctl.py", "scp": "scp.sh"}
 
 #: The start of every boot script, which runs in the new namespaces.
@@ -48,7 +51,7 @@ hostname "$NAME"
 mkdir "$HOME"
 ip link set lo up
 echo ready
-exec python3 -c 'import os, signal, time
+exec python3.15 -c 'import os, signal, time
 signal.signal(signal.SIGCHLD, signal.SIG_IGN)
 while True: time.sleep(3600)'
 """
@@ -97,7 +100,7 @@ class Machine:
             "-i",
             f"HOME={HOME if user == 'root' else f'/home/{user}'}",
             "TERM=dumb",
-            "PATH=/usr/local/sbin:/usr/local/bin:/usr/sbin:/usr/bin:/sbin:/bin",
+            f"PATH={PATH}",
         ]
         return [*entering, *shell, "bash", "--login", "-c", f"set -eu -o pipefail; cd\n{script}"]
 
@@ -169,6 +172,8 @@ def why_not() -> str | None:
     """Return why this host cannot run simulated machines, or None if it can."""
     if os.getuid() != 0:
         return "namespaces and mounts need root"
+    if PYTHON is None:
+        return 'python3.15 is not installed for all users; see "Install Python" in docs/setup.md'
     for program in ("unshare", "nsenter", "ip", "pivot_root", "setpriv"):
         if shutil.which(program) is None:
             return f"{program} is not installed"

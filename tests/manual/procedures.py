@@ -27,7 +27,7 @@ class Server(S3Server):
         self.socket.bind(("10.0.0.9", 9000))
 Server().serve_forever()
 END
-setsid python3 serve.py >/dev/null 2>&1 &
+setsid python3.15 serve.py >/dev/null 2>&1 &
 """
 PROFILE = "set -a; . /etc/zetcd/root.env; . /etc/zetcd/archive.env; set +a\n"
 

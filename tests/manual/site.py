@@ -16,6 +16,7 @@ from tests.manual.terminal import MEMBERS, ROOT, type_block
 
 _NODES = (*MEMBERS, "node4")
 _ADDRESSES = {"vault": "10.0.0.9"} | {name: f"10.0.0.{name[-1]}" for name in _NODES}
+(_INSTALL,) = page_chapters("setup.md")["Prepare the machines"]
 #: Exports the credentials for the bucket, which is served by ``vault``.
 BUCKET = """
 export AWS_ENDPOINT_URL=http://10.0.0.9:9000 AWS_REGION=test AWS_ACCESS_KEY_ID=one AWS_SECRET_ACCESS_KEY=secret
@@ -56,9 +57,8 @@ class Site(dict[str, Machine]):
         machine.copy(ROOT / "tests/s3_server.py", f"{HOME}/s3_server.py")
         machine.run(SERVE_S3)
 
-    def install(self) -> None:
+    def install(self, block: Block = _INSTALL) -> None:
         """Install the wheel on the first machine as the manual describes, and copy the result to the others."""
-        (block,) = page_chapters("setup.md")["Prepare the machines"]
         self["node1"].run(block.script)
         for name in self.keys() - {"node1"}:
             self._copy_installation("node1", name)
@@ -83,9 +83,9 @@ class Site(dict[str, Machine]):
         for machine in self.values():
             machine.path("/run/shell").unlink(missing_ok=True)
 
-    def set_up(self) -> None:
+    def set_up(self, install: Block = _INSTALL) -> None:
         """Install the wheel that is on ``node1``, and create the three-member cluster."""
-        self.install()
+        self.install(install)
         self.type([Block("", BUCKET), *page_chapters("setup.md")["Start the cluster"]])
         self.close_shells()
 

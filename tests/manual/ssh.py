@@ -1,4 +1,4 @@
-#!/usr/bin/python3 -IS
+#!/usr/bin/env -S python3.15 -IS
 """A stand-in for ssh between simulated machines, which share /opt/zetcd.
 
 Without arguments, it serves this machine's socket. Otherwise, its last two arguments are a machine and a command.

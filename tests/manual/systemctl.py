@@ -1,4 +1,4 @@
-#!/usr/bin/env python3
+#!/usr/bin/env python3.15
 """A minimal systemd substitute that starts services from their unit files, as the manual requires.
 
 This script supports start, stop, restart, reload, enable, disable, daemon-reload, is-enabled and is-active, as well as

@@ -1,18 +1,21 @@
 """Follows the manual to upgrade a cluster that the previous release created with ``zetcd init``, and to roll it back.
 
-Both versions are installed from wheels.
+Both versions are installed from wheels, each with the Python that its own manual names.
 """
 
 from __future__ import annotations
 
-import tarfile
+import re
+import subprocess
 from pathlib import Path
 
 import pytest
 
 from tests.compatibility import released
 from tests.compatibility.record import PREVIOUS_RELEASE, RELEASES
-from tests.manual.blocks import Block, page_chapters
+from tests.manual.blocks import Block, chapters, page_chapters
+from tests.manual.conftest import download_packages
+from tests.manual.machines import PATH
 from tests.manual.site import Site
 from tests.manual.terminal import MEMBERS, ROOT, send_wheel
 from zetcd import __version__
@@ -27,15 +30,18 @@ CHAPTERS = page_chapters("upgrade.md")
 
 
 def set_up_with_the_released_version(site: Site, directory: Path) -> None:
-    with released.open_archive(revision=RELEASES[PREVIOUS_RELEASE]) as archive:
-        archive.extraction_filter = getattr(tarfile, "fully_trusted_filter", None)
-        archive.extractall(directory / "sources")
-    send_wheel(site, directory / "sources", directory / "wheel")
-    site.set_up()
+    sources = directory / "sources"
+    released.extract(sources, revision=RELEASES[PREVIOUS_RELEASE])
+    (install,) = chapters((sources / "docs/setup.md").read_text())["Prepare the machines"]
+    python = re.search(r"(\S+) -m venv", install.script)[1]
+    subprocess.run([python, "-m", "venv", sources / ".venv"], env={"PATH": PATH}, check=True)
+    site["node1"].copy(download_packages(directory / "packages", sources), "/srv/packages")
+    send_wheel(site, sources, directory / "wheel")
+    site.set_up(install)
 
 
 def upgrade(site: Site, directory: Path) -> None:
-    site.type([Block("every", "mkdir old; mv zetcd-*.whl old/; cp /etc/zetcd/config.toml old/")])
+    site.type([Block("every", "rm zetcd-*.whl")])
     send_wheel(site, ROOT, directory)
     site.type(CHAPTERS["Upgrade"])
 
