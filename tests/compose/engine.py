@@ -13,7 +13,7 @@ from pathlib import Path
 
 from bench.peers.build import build_program
 from tests import crashes
-from tests.kubernetes.rig.downloads import download
+from tests.kubernetes.rig.downloads import FOR_IMAGES, download
 from tests.kubernetes.rig.images import Images
 from tests.kubernetes.rig.machines import Machine
 from tests.kubernetes.rig.programs import PROJECT, run
@@ -25,7 +25,7 @@ _SUBNET = "10.80.0"
 class Engine:
     def __init__(self, directory):
         downloads = Path(os.environ.get("ZETCD_RIG") or PROJECT / "build/rig").resolve()
-        download(downloads, ("base", "machine", "compose"))
+        download(downloads, (*FOR_IMAGES, "compose"))
         self.directory = directory
         self.machine = Machine(downloads, directory / "docker")
         self._compose = downloads / "compose/bin/docker-compose"

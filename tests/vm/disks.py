@@ -16,7 +16,7 @@ from typing import NamedTuple
 from bench.peers.build import build_program
 from tests.compatibility.record import RELEASES
 from tests.compatibility.released import open_archive
-from tests.kubernetes.rig.downloads import download, locked
+from tests.kubernetes.rig.downloads import FOR_IMAGES, download, locked, python_installer
 from tests.kubernetes.rig.images import KUBEADM_TAG, REGISTRY, Images
 from tests.kubernetes.rig.machines import Machine
 from tests.kubernetes.rig.programs import PROJECT, run
@@ -52,11 +52,11 @@ class Disks(NamedTuple):
 def build_disks():
     """Build whatever is missing or outdated. ZETCD_WHEEL and ZETCD_EARLIER_WHEEL can name existing wheels."""
     rig = Path(os.environ.get("ZETCD_RIG") or PROJECT / "build/rig").resolve()
-    download(rig, ("base", "machine", "compose"))
+    download(rig, (*FOR_IMAGES, "compose"))
     root = rig / "vm/machine"
     with locked(rig / "vm/lock"):
         _install_debian(root)
-        system = _system_disk(root, rig / "compose/bin/docker-compose")
+        system = _system_disk(root, rig / "compose/bin/docker-compose", rig / "python")
         software = _software_disk(root.parent, Images(rig))
     return Disks(root / "vmlinuz", root / "initrd.img", system, software)
 
@@ -73,10 +73,14 @@ def _install_debian(root):
         done.touch()
 
 
-def _system_disk(root, compose):
+def _system_disk(root, compose, python):
+    # Each copy of /opt/zetcd links to the Python of its image: this one, or Debian's for the earlier release.
+    installer = python_installer(python)
     files = [_GUEST / "configure.sh", _GUEST / "agent.py"]
-    disk = root.with_name(f"system-{_digest(map(Path.read_bytes, files))}.img")
+    digest = _digest([installer.encode(), *map(Path.read_bytes, files)])
+    disk = root.with_name(f"system-{digest}.img")
     if not disk.exists():
+        run("sh", "-ec", installer, env=os.environ | {"root": str(root)})
         run("install", "-D", compose, root / "usr/libexec/docker/cli-plugins/docker-compose")
         run("install", build_program("etcdctl"), root / "usr/local/bin/etcdctl")
         shutil.copy(_GUEST / "agent.py", root / "usr/local/lib")

@@ -3,17 +3,22 @@
 tools/     Kubernetes, helm and CoreDNS, from conda-forge
 machine/   Debian with a container runtime, used as every machine's root file system
 base/      a minimal Debian system that substitutes for the debian:12-slim image
+trixie/    a minimal Debian 13, which together with python/ substitutes for the python:3.15-slim image
+python/    Python, from conda-forge
 compose/   docker-compose, from conda-forge, for tests/compose
 """
 
 import fcntl
 import os
+import shlex
 import shutil
 from concurrent.futures import ThreadPoolExecutor
 from contextlib import contextmanager
 
 from tests.kubernetes.rig.programs import run
 
+#: Python has its own directory, so that conda-forge's libraries and programs do not hide Debian's.
+_PYTHON_PREFIX = "/usr/local/python"
 _TOOLS = {
     "tools": (
         *(f"kubernetes-{part}=1.34" for part in ("server", "node", "client")),
@@ -21,12 +26,16 @@ _TOOLS = {
         "coredns",
     ),
     "compose": ("docker-compose",),
+    "python": ("python=3.15", "--relocate-prefix", _PYTHON_PREFIX),
 }
 _ROOTS = {
     "base": "python3",
+    "trixie": "ca-certificates",
     "machine": "python3,containerd,runc,containernetworking-plugins,iptables,iproute2,catatonit,"
     "buildah,openssl,curl,procps,make,ca-certificates,less",
 }
+#: The components that are needed to build images.
+FOR_IMAGES = ("base", "trixie", "python", "machine")
 
 
 @contextmanager
@@ -38,7 +47,7 @@ def locked(file, *, is_shared=False):
         yield
 
 
-def download(directory, components=("tools", "base", "machine")):
+def download(directory, components=("tools", *FOR_IMAGES)):
     """Download those of ``components`` that are missing."""
     with locked(directory / "downloads.lock"), ThreadPoolExecutor() as pool:
         # Every machine mounts this directory.
@@ -49,6 +58,12 @@ def download(directory, components=("tools", "base", "machine")):
             run("dpkg", "--extract", package, directory / "debootstrap")
             package.unlink()
         list(pool.map(_once, (directory / name for name in components)))
+
+
+def python_installer(source):
+    """Return a script that installs the downloaded Python in the system at ``$root``, under its official path."""
+    return f"""rm -rf "$root{_PYTHON_PREFIX}"; cp -a {shlex.quote(str(source))} "$root{_PYTHON_PREFIX}"
+        ln -sf {_PYTHON_PREFIX}/bin/python3 "$root/usr/local/bin/" """
 
 
 def _once(target):
@@ -70,7 +85,7 @@ def _bootstrap(target):
     run(
         *("unshare", "--mount", "--pid", "--fork", "--kill-child", "--mount-proc"),
         *(usr / "sbin/debootstrap", "--variant=minbase", f"--include={_ROOTS[target.name]}"),
-        *("bookworm", target),
+        *("trixie" if target.name == "trixie" else "bookworm", target),
         env=os.environ | {"DEBOOTSTRAP_DIR": str(usr / "share/debootstrap")},
     )
     for downloaded in (

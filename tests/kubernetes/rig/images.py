@@ -9,7 +9,7 @@ import os
 import ssl
 from pathlib import Path
 
-from tests.kubernetes.rig.downloads import locked
+from tests.kubernetes.rig.downloads import locked, python_installer
 from tests.kubernetes.rig.machines import Machine
 from tests.kubernetes.rig.programs import PROJECT, run
 from zetcd import __version__
@@ -22,6 +22,7 @@ KUBEADM_TAG = f"{API_VERSION}-zetcd.{__version__}"
 ETCD_TAG = f"{API_VERSION}-0"
 PAUSE = f"{REGISTRY}/pause:1"
 _BASE = f"{REGISTRY}/debian:12"
+_PYTHON_BASE = f"{REGISTRY}/python:3.15"
 _SOURCES = ("deploy/Containerfile", "deploy/image/*", "*.toml", "*.lock", "*.py", "zetcd/**/*.*")
 _CONTROL_PLANE = ("kube-apiserver", "kube-controller-manager", "kube-scheduler")
 #: Number of zetcd image archives to retain.
@@ -73,10 +74,9 @@ class Images:
                 digest.update(file.read_bytes())
         tag = digest.hexdigest()[:12]
         plain, variant = f"{REGISTRY}/zetcd:{tag}", f"{REGISTRY}/etcd:{KUBEADM_TAG}.{tag}"
-        self._base()
         self._build(
             plain,
-            f"""make -C /project image COMPILE={compiles} BASE={_BASE}
+            f"""make -C /project image COMPILE={compiles} BASE={self._base_for(PROJECT)}
             buildah tag {REGISTRY}/etcd:{KUBEADM_TAG} {variant}
             buildah tag {RELEASE_NAME} {plain}""",
         )
@@ -86,8 +86,7 @@ class Images:
     def released(self, release, sources):
         """Build a release's image from its source directory, and return the image name."""
         name = f"{REGISTRY}/zetcd:{release}"
-        self._base()
-        script = f"make -C /project image COMPILE=0 BASE={_BASE}"
+        script = f"make -C /project image COMPILE=0 BASE={self._base_for(sources)}"
         self._build(name, script, {"/project": (sources, "ro")})
         return name
 
@@ -99,9 +98,8 @@ class Images:
     def from_wheel(self, name, context):
         """Build the image that replaces etcd's, with the wheel in ``dist/release`` of a build context."""
         self._remove_old_archives()
-        self._base()
         script = f"""cd /project; buildah build --layers --file deploy/Containerfile --target kubeadm --tag {name} \
-            --build-arg BASE={_BASE} --build-arg COMPILE=0 --build-arg WHEELS=1 ."""
+            --build-arg BASE={self._base_for(context)} --build-arg COMPILE=0 --build-arg WHEELS=1 ."""
         self._build(name, script, {"/project": (context, "ro")})
         return name
 
@@ -115,16 +113,25 @@ class Images:
         for old in sorted(unreleased, key=os.path.getmtime)[:-_ARCHIVES_KEPT]:
             old.unlink()
 
-    def _base(self):
-        """Build a substitute for the Debian base image, in which pip trusts the same CAs as the host."""
+    def _base(self, name=_BASE, system="base", script=""):
+        """Build a substitute for a base image, in which pip trusts the same CAs as the host, and return its name."""
         self._build(
-            _BASE,
+            name,
             f"""container=$(buildah from scratch); root=$(buildah mount "$container")
-            tar -C /base --exclude './dev/*' -c . | tar -C "$root" -x
+            tar -C /downloads/{system} --exclude './dev/*' -c . | tar -C "$root" -x
+            {script}
             cp /etc/host-authorities.crt "$root/etc/"
             printf '[global]\\ncert = /etc/host-authorities.crt\\n' > "$root/etc/pip.conf"
-            buildah commit --rm "$container" {_BASE}""",
+            buildah commit --rm "$container" {name}""",
+            {f"/downloads/{each}": (self._downloads / each, "ro") for each in (system, "python")},
         )
+        return name
+
+    def _base_for(self, sources):
+        """Build the substitute for the base image that the Containerfile in ``sources`` names, and return its name."""
+        if "library/debian:" in Path(sources, "deploy/Containerfile").read_text():
+            return self._base()
+        return self._base(_PYTHON_BASE, "trixie", python_installer("/downloads/python"))
 
     def _from_file(self, name, base, file, entrypoint="[]", binds=None):
         self._build(
@@ -149,7 +156,6 @@ class Images:
                 mv /images/next {archive}"""
             shown = {
                 "/project": (PROJECT, "ro"),
-                "/base": (self._downloads / "base", "ro"),
                 "/images": (self.directory, "rw"),
                 "/etc/resolv.conf": ("/etc/resolv.conf", "ro"),
                 "/etc/host-authorities.crt": (ssl.get_default_verify_paths().cafile, "ro"),

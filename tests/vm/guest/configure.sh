@@ -22,7 +22,7 @@ Before=zetcd.service docker.service
 User=root
 WorkingDirectory=/root
 ExecStartPre=ip address add 192.0.2.1/32 dev lo
-ExecStart=python3 -I /usr/local/lib/agent.py
+ExecStart=/usr/local/bin/python3 -I /usr/local/lib/agent.py
 [Install]
 WantedBy=multi-user.target
 END
