@@ -49,7 +49,7 @@ run: $(VENV)/.run-stamp ## start a local three-node cluster, run a demo and sugg
 
 wheel: $(WHEEL) ## build dist/*.whl with the hot modules compiled; only what changed is compiled again (ZETCD_BUILD_CACHE= builds afresh)
 
-wheels: $(VENV)/.uv-stamp ## build the missing or outdated portable wheels in dist/all; takes minutes per wheel (PYTHONS=3.13 MACHINES=aarch64)
+wheels: $(VENV)/.uv-stamp ## build the missing or outdated portable wheels in dist/all; takes minutes per wheel (MACHINES=aarch64)
 	@$(RELEASE_STEP)
 
 image: ## build the images for Kubernetes and for kubeadm, with buildah, podman or docker (REGISTRY=example.org/me COMPILE=0)
@@ -172,7 +172,7 @@ bench-release: ## measure and publish every figure of the README and performance
 	+@exec $(SUITE) NAME=$@
 
 # --- Setup. These rules are idempotent, and run again when a stamp file is older than its inputs. ---
-# The lock files are complete. Without --no-deps, Debian 12's pip can ignore the pin for a package with extras.
+# The lock files are complete. With --no-deps, pip does not resolve them again.
 # Most modules of the development tools are never imported, so --no-compile leaves their bytecode to Python.
 
 $(VENV)/.run-stamp: requirements.lock pyproject.toml hatch_build.py $(wildcard zetcd/gateway/etcd/proto/*.proto) | $(BIN)/python

@@ -148,9 +148,9 @@ def obstacle() -> str:
         return f"ZETCD_COMPILE is {wanted}"
     compiler = shlex.split(os.environ.get("CC") or sysconfig.get_config_var("CC") or "cc")[0]
     if not (_machine() or shutil.which(compiler)):
-        return f"the C compiler {compiler} is missing (Debian: apt install gcc python3-dev)"
+        return f"the C compiler {compiler} is missing (it must support C23; Debian 13: apt install gcc libc6-dev)"
     if not Path(sysconfig.get_path("include"), "Python.h").exists():
-        return "Python's headers are missing (Debian: apt install python3-dev)"
+        return "Python's headers are missing (a distribution's package is python3.15-dev or -devel)"
     return ""
 
 

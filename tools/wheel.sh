@@ -6,15 +6,23 @@ set -euo pipefail
 python=$1 cache=$2
 
 headers="import os, sysconfig, sys; sys.exit(not os.path.exists(sysconfig.get_path('include') + '/Python.h'))"
-if ! command -v cc >/dev/null || ! "$python" -c "$headers"; then
+if ! "$python" -c "$headers"; then
+  echo "zetcd: Python's headers are needed; a distribution's package is python3.15-dev or python3.15-devel" >&2
+  exit 1
+fi
+if ! command -v cc >/dev/null; then
   if [ "$(id -u)" = 0 ] && command -v apt-get >/dev/null; then
-    echo "zetcd: installing a C compiler and Python's headers"
+    echo "zetcd: installing a C compiler"
     apt-get update -qq
-    DEBIAN_FRONTEND=noninteractive apt-get install -y -qq --no-install-recommends gcc libc6-dev python3-dev >/dev/null
+    DEBIAN_FRONTEND=noninteractive apt-get install -y -qq --no-install-recommends gcc libc6-dev >/dev/null
   else
-    echo "zetcd: a C compiler and Python's headers are needed; as root: apt-get install gcc libc6-dev python3-dev" >&2
+    echo "zetcd: a C compiler is needed; as root: apt-get install gcc libc6-dev" >&2
     exit 1
   fi
+fi
+if ! ${CC:-cc} -std=gnu23 -E - </dev/null >/dev/null; then
+  echo "zetcd: the C compiler does not support C23; install GCC 16, or name another compiler in CC" >&2
+  exit 1
 fi
 mkdir -p build dist
 built=$(mktemp -d build/wheel.XXXXXX)

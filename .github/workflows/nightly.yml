@@ -25,6 +25,9 @@ jobs:
       - uses: actions/checkout@v4
         with:
           persist-credentials: false
+      - uses: actions/setup-python@v6
+        with:
+          python-version: "3.15"
       - id: plan
         run: |
           suites=$(python3 -m tools.suites.long --list 2>>"$GITHUB_STEP_SUMMARY")

@@ -23,6 +23,9 @@ jobs:
       - uses: actions/checkout@v4
         with:
           persist-credentials: false
+      - uses: actions/setup-python@v6
+        with:
+          python-version: "3.15"
       - run: make check-tag
 
   test:
@@ -34,7 +37,7 @@ jobs:
     needs: tag
     strategy:
       matrix:
-        python: ["3.11", "3.12", "3.13", "3.14"]
+        python: ["3.15"]
         machine: [x86_64, aarch64]
     runs-on: ubuntu-24.04
     timeout-minutes: 60
@@ -42,6 +45,9 @@ jobs:
       - uses: actions/checkout@v4
         with:
           persist-credentials: false
+      - uses: actions/setup-python@v6
+        with:
+          python-version: "3.15"
       - run: make wheels PYTHONS=${{ matrix.python }} MACHINES=${{ matrix.machine }}
       - uses: actions/upload-artifact@v4
         with:
@@ -62,6 +68,9 @@ jobs:
       - uses: actions/checkout@v4
         with:
           persist-credentials: false
+      - uses: actions/setup-python@v6
+        with:
+          python-version: "3.15"
       - uses: actions/download-artifact@v4
         with:
           pattern: wheel-*

@@ -15,7 +15,7 @@ from tools.release.notes import notes
 from tools.release.wheels import ROOT
 from zetcd import __version__
 
-PORTABLE = f"zetcd-{__version__}-cp311-cp311-manylinux_2_28_x86_64.whl"
+PORTABLE = f"zetcd-{__version__}-cp315-cp315-manylinux_2_28_x86_64.whl"
 #: The first 20 bytes of a library for x86-64.
 ELF_HEADER = b"\x7fELF" + bytes(14) + b"\x3e\x00"
 

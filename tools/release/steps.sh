@@ -4,7 +4,7 @@
 set -euo pipefail
 
 step=$1 bin=$2
-: "${PYTHONS=3.11 3.12 3.13 3.14}" "${MACHINES=x86_64 aarch64}" "${REGISTRY=localhost}" "${COMPILE=1}" "${TAG=}" "${INDEX=}"
+: "${PYTHONS=3.15}" "${MACHINES=x86_64 aarch64}" "${REGISTRY=localhost}" "${COMPILE=1}" "${TAG=}" "${INDEX=}"
 version=$(sed -n 's/^__version__ = "\(.*\)"/\1/p' zetcd/__init__.py)
 api_version=$(sed -n 's/^API_VERSION: Final = "\(.*\)"/\1/p' zetcd/common/version.py)
 # Each image's stage in the Containerfile, and its name. kubeadm expects an image named etcd, and selects its flags

@@ -28,7 +28,7 @@ from tools.suites.verdicts import FAILED, NOT_RUN, PASSED, judge, left_out
 
 _ALL = (
     *LONG_SUITES,
-    Suite("fresh", 4, "DEBIAN=trixie PYTEST=tests/datadriven", (ROOT, "debootstrap")),
+    Suite("fresh", 4, "DEBIAN=trixie PYTEST=tests/datadriven", (ROOT, "debootstrap", "micromamba")),
     Suite("robustness:SURROUNDINGS=slow-syncs", 2, "ROW=2", ("cc",)),
     Suite("compare", 25, needs=(CGROUP_V1, DEVICES, "go")),
 )
