@@ -90,7 +90,7 @@ class CustomBuildHook(BuildHookInterface[Any]):
         return [
             *imported,
             *self.config["compile-needs"],
-            *(["ziglang==0.15.*"] if _machine() else []),
+            *(["ziglang==0.17.*"] if _machine() else []),
         ]
 
     def initialize(self, version: str, build_data: dict[str, Any]) -> None:
@@ -307,7 +307,7 @@ def _c_extensions() -> list[Extension]:
             f"{EXTENSION_FOLDER}/{name}".replace("/", "."),
             [f"{EXTENSION_FOLDER}/{each}" for each in files_in_c],
             libraries=["dl", "pthread"],
-            extra_compile_args=["-O2", "-fvisibility=hidden"],
+            extra_compile_args=["-std=gnu23", "-O2", "-fvisibility=hidden"],
         )
         for name, files_in_c in EXTENSIONS.items()
     ]
