@@ -60,7 +60,7 @@ def _program() -> Path:
     made = program.with_suffix(f".{os.getpid()}")
     _run(
         ["cc", "-std=gnu23", "-O2", str(_SOURCE), "-o", str(made)],
-        "a C compiler (apt install gcc python3-dev)",
+        "a C23 compiler",
     )
     return made.replace(program)
 

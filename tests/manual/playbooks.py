@@ -17,6 +17,7 @@ _CONNECTION = {
     "ansible_python_interpreter": "/usr/bin/python3",
 }
 #: Unpacks only the collections that the roles use, because the whole package takes minutes to install.
+#: This release of Ansible does not support the newest Python, so it runs on the system's.
 _INSTALL = """
 python3 -m venv ansible
 ansible/bin/pip install -q --no-compile --no-index --find-links wheels ansible-core jmespath netaddr
