@@ -164,7 +164,7 @@ func (c *Cache) list(ctx context.Context, s *session) (map[string]string, int64,
 	values := map[string]string{}
 	request := OpGet(c.prefix, WithPrefix(), WithLimit(cachePageKeys))
 	for {
-		page, err := c.client.Do(ctx, request)
+		page, err := Do(ctx, c.client, request)
 		if err == nil && s.hasEnded() {
 			err = errCacheSessionEnded
 		}

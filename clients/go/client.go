@@ -199,21 +199,14 @@ func (c *Client) limited(ctx context.Context) (context.Context, context.CancelFu
 
 // Do sends an arbitrary protocol request and returns the response. For example:
 //
-//	status, err := client.Do(ctx, &zetcd.StatusRequest{})
-func (c *Client) Do[R Message](ctx context.Context, request Request[R]) (R, error) {
+//	status, err := zetcd.Do(ctx, client, &zetcd.StatusRequest{})
+func Do[R Message](ctx context.Context, c *Client, request Request[R]) (R, error) {
 	response := request.response()
 	if err := c.call(ctx, request, response); err != nil {
 		var none R
 		return none, err
 	}
 	return response, nil
-}
-
-// Do is [Client.Do] as a function.
-//
-//go:fix inline
-func Do[R Message](ctx context.Context, c *Client, request Request[R]) (R, error) {
-	return c.Do(ctx, request)
 }
 
 // A Request is a request message whose response has type R.

@@ -37,7 +37,7 @@ func (o *observer) say(kv KeyValue) {
 
 // follow tracks the current leader until its key is deleted. If there is no leader, it waits for one to appear.
 func (o *observer) follow(ctx context.Context, name string) error {
-	found, err := o.client.Do(ctx, oldestOf(name))
+	found, err := Do(ctx, o.client, oldestOf(name))
 	if err != nil {
 		return err
 	}

@@ -104,7 +104,7 @@ func (c *Client) sendFences() {
 // sendFence retries a fence request until it succeeds, it is permanently rejected, or the client is closed.
 func (c *Client) sendFence(request *FenceRequest) error {
 	for attempt := 0; ; attempt++ {
-		_, err := c.Do(c.life, request)
+		_, err := Do(c.life, c, request)
 		isPassing := errors.Is(err, ErrNotConnected) || CanRetry(err) && !isAboutLogin(err)
 		if !isPassing || c.life.Err() != nil {
 			return err

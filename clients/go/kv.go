@@ -14,22 +14,22 @@ type (
 // Get reads a key, or a range of keys if an option such as [WithPrefix] is given. The result reflects every write
 // that was acknowledged before the call.
 func (c *Client) Get(ctx context.Context, key string, options ...GetOption) (*GetResponse, error) {
-	return c.Do(ctx, OpGet(key, options...))
+	return Do(ctx, c, OpGet(key, options...))
 }
 
 // Put writes a key.
 func (c *Client) Put(ctx context.Context, key, value string, options ...PutOption) (*PutResponse, error) {
-	return c.Do(ctx, OpPut(key, value, options...))
+	return Do(ctx, c, OpPut(key, value, options...))
 }
 
 // Delete deletes a key, or a range of keys if an option such as [WithPrefix] is given.
 func (c *Client) Delete(ctx context.Context, key string, options ...DeleteOption) (*DeleteResponse, error) {
-	return c.Do(ctx, OpDelete(key, options...))
+	return Do(ctx, c, OpDelete(key, options...))
 }
 
 // Compact discards the key history before the given revision.
 func (c *Client) Compact(ctx context.Context, revision int64) error {
-	_, err := c.Do(ctx, &CompactionRequest{Revision: revision})
+	_, err := Do(ctx, c, &CompactionRequest{Revision: revision})
 	return err
 }
 

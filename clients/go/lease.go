@@ -19,19 +19,19 @@ func (c *Client) Grant(ctx context.Context, ttl time.Duration) (*LeaseGrantRespo
 	if err := checkDuration("the TTL", ttl, time.Second); err != nil {
 		return nil, err
 	}
-	return c.Do(ctx, &LeaseGrantRequest{TTL: int64((ttl-1)/time.Second) + 1})
+	return Do(ctx, c, &LeaseGrantRequest{TTL: int64((ttl-1)/time.Second) + 1})
 }
 
 // Revoke revokes a lease and deletes the keys attached to it.
 func (c *Client) Revoke(ctx context.Context, lease int64) error {
-	_, err := c.Do(ctx, &LeaseRevokeRequest{ID: lease})
+	_, err := Do(ctx, c, &LeaseRevokeRequest{ID: lease})
 	return err
 }
 
 // KeepAliveOnce renews a lease once. It returns [ErrLeaseNotFound] if the lease has expired or been revoked.
 func (c *Client) KeepAliveOnce(ctx context.Context, lease int64) (*LeaseKeepAliveResponse, error) {
 	begun := time.Now()
-	response, err := c.Do(ctx, &LeaseKeepAliveRequest{ID: lease})
+	response, err := Do(ctx, c, &LeaseKeepAliveRequest{ID: lease})
 	if err != nil {
 		c.renewalFailed(err, begun)
 	} else if response.TTL <= 0 {
@@ -42,7 +42,7 @@ func (c *Client) KeepAliveOnce(ctx context.Context, lease int64) (*LeaseKeepAliv
 
 // TimeToLive returns a lease's remaining TTL and its attached keys.
 func (c *Client) TimeToLive(ctx context.Context, lease int64) (*LeaseTimeToLiveResponse, error) {
-	return c.Do(ctx, &LeaseTimeToLiveRequest{ID: lease, Keys: true})
+	return Do(ctx, c, &LeaseTimeToLiveRequest{ID: lease, Keys: true})
 }
 
 // Lease is a lease that the client renews automatically. It is used to acquire locks and to campaign in elections.

@@ -227,7 +227,7 @@ func (o *Ownership) advance(ctx context.Context) (bool, error) {
 	c := o.lease.client
 	before := OpGet(o.name+"/", WithPrefix(), WithLimit(1), WithSort(SortTargetCreate, SortOrderDescend))
 	before.MaxCreateRevision = o.Token - 1
-	found, err := c.Do(ctx, before)
+	found, err := Do(ctx, c, before)
 	if err != nil {
 		return false, err
 	}
@@ -260,7 +260,7 @@ func (c *Client) waitDeleted(ctx context.Context, key string, revision int64) er
 
 // Leader returns the key and value of an election's current leader, or [ErrElectionNoLeader] if there is no leader.
 func (c *Client) Leader(ctx context.Context, name string) (*KeyValue, error) {
-	found, err := c.Do(ctx, oldestOf(name))
+	found, err := Do(ctx, c, oldestOf(name))
 	if err != nil {
 		return nil, err
 	}

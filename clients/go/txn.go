@@ -47,7 +47,7 @@ func (t *Txn) Else(operations ...Operation) *Txn {
 }
 
 // Commit executes the transaction. The Succeeded field of the response reports which branch was taken.
-func (t *Txn) Commit(ctx context.Context) (*TxnResponse, error) { return t.client.Do(ctx, &t.request) }
+func (t *Txn) Commit(ctx context.Context) (*TxnResponse, error) { return Do(ctx, t.client, &t.request) }
 
 // Field selects one of a key's fields for comparison with a value of type V.
 type Field[V int64 | string] struct {

@@ -113,7 +113,7 @@ func (c *client) do(do command) (object, error) {
 		}
 		return object{"revision": text(response.Header.Revision)}, nil
 	case "authenticate":
-		_, err := c.Do(c, &zetcd.AuthenticateRequest{Name: do.User, Password: do.Password})
+		_, err := zetcd.Do(c, c.Client, &zetcd.AuthenticateRequest{Name: do.User, Password: do.Password})
 		return object{}, err
 	case "get":
 		return c.get(do.Key)
