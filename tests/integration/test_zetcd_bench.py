@@ -166,12 +166,17 @@ def test_a_path_that_is_not_utf8_is_refused(bench, tmp_path):
 
 
 def test_a_running_etcd_is_found_on_its_disk(etcd, tmp_path):
-    with etcd_member(tmp_path, Path(etcd)):
-        (pid,) = [
+    def started():
+        return [
             each.pid
             for each in psutil.Process().children()
             if each.cmdline()[:1] == [etcd] and str(tmp_path) in " ".join(each.cmdline())
         ]
+
+    with etcd_member(tmp_path, Path(etcd)):
+        # Popen can return before the kernel shows the new command line.
+        wait_until(started)
+        (pid,) = started()
         wait_until(lambda: f"etcd (process {pid})" in members_on_disk(tmp_path))
 
 
