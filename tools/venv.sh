@@ -10,5 +10,5 @@ for python in python3 python3.15; do
   fi
 done
 echo "zetcd: Python 3.15 or newer is needed; found: $(python3 --version 2>&1 || true)" >&2
-echo "zetcd: put python3.15 on the PATH, for example with: uv python install 3.15" >&2
+echo "zetcd: put python3.15 on the PATH; see \"Install Python\" in docs/setup.md" >&2
 exit 1

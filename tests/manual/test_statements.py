@@ -34,7 +34,7 @@ def test_pip_installs_into_virtual_environments_only(page: Path) -> None:
     text = page.read_text()
     # The administration pages assume the installation from setup.md.
     before = (DOCS / "setup.md").read_text() if page in OPERATORS_PAGES else ""
-    environments = re.findall(r"python3\.15 -m venv (/\S+)", before + text)
+    environments = re.findall(r"python3\.15 -m venv (?:--clear )?(\S+)", before + text)
     pips = set(re.findall(r"(\S*pip3?) install", text))
     assert pips <= {f"{each}/bin/pip" for each in environments}
 
