@@ -138,6 +138,21 @@ def check_txn(
         _check_duplicates(request.failure)
 
 
+def is_too_deep(request: TxnRequest) -> bool:
+    """Return whether transactions are nested beyond `TXN_DEPTH_MAX`, without recursing."""
+    level = [request]
+    for _ in range(TXN_DEPTH_MAX):
+        level = [
+            operation
+            for each in level
+            for operation in each.success + each.failure
+            if type(operation) is TxnRequest
+        ]
+        if not level:
+            return False
+    return True
+
+
 def is_read_only(request: TxnRequest) -> bool:
     """Return whether a transaction contains only range operations and can therefore bypass the log.
 

@@ -26,7 +26,7 @@ of watches created serves as an upper bound.
 
 from __future__ import annotations
 
-from collections.abc import Callable, Iterable, Iterator
+from collections.abc import Callable, Iterable
 from heapq import heappop, heappush
 from typing import Final
 
@@ -382,18 +382,22 @@ def _watch_charges(accounts: list[Account], request: WatchCreateRequest) -> list
 def _keys_of(request: Message) -> Iterable[bytes] | None:
     """Return the start key of each range in a request, or None if the request may be exempt from limits."""
     if type(request) is TxnRequest:
-        return set(_keys_of_txn(request))
+        return _keys_of_txn(request)
     key_of = _KEY_OF.get(type(request))
     if key_of is not None:
         return (key_of(request),)
     return () if type(request) in _COUNTED_FOR_USER else None
 
 
-def _keys_of_txn(request: TxnRequest) -> Iterator[bytes]:
-    for compare in request.compare:
-        yield compare.key
-    for operation in request.success + request.failure:
-        if isinstance(operation, TxnRequest):
-            yield from _keys_of_txn(operation)
-        else:
-            yield operation.key
+def _keys_of_txn(request: TxnRequest) -> set[bytes]:
+    keys: set[bytes] = set()
+    unvisited = [request]
+    while unvisited:
+        each = unvisited.pop()
+        keys.update([compare.key for compare in each.compare])
+        for operation in each.success + each.failure:
+            if isinstance(operation, TxnRequest):
+                unvisited.append(operation)
+            else:
+                keys.add(operation.key)
+    return keys

@@ -15,6 +15,7 @@ from collections import Counter
 from typing import Final, NamedTuple, cast
 
 from zetcd.common.keys.curve import KeyOwner
+from zetcd.core.mvcc.validation import is_too_deep
 from zetcd.errors import (
     BadFrame,
     InvalidArgument,
@@ -65,7 +66,7 @@ from zetcd.messages.client import (
 )
 from zetcd.messages.cluster import SnapshotReadRequest
 from zetcd.messages.codec import TAGS, decoder_of, encode
-from zetcd.messages.kv import RangeRequest
+from zetcd.messages.kv import RangeRequest, TxnRequest
 from zetcd.messages.node import MetricSample, WatchDelivery
 from zetcd.messages.watch import WatchCreateRequest, WatchCredit
 from zetcd.telemetry.metrics import sample
@@ -324,6 +325,10 @@ class NativeGateway(ProtocolGateway):
             request = _UNARY.decode(memoryview(frame)[HEADER_BYTES:])
         except DECODE_FAILURES as error:
             self._replies.send(session, error_frame(request_id, _decode_error(frame, error)))
+            return
+        # Only the C stack limits the decoder. The limits and the audit log recurse before a request is validated.
+        if type(request) is TxnRequest and is_too_deep(request):
+            self._replies.send(session, error_frame(request_id, TxnTooDeep()))
             return
         pending = Pending(
             session,

@@ -10,12 +10,14 @@ from tests.unit.gateway.auth.guarded_stage import ENABLE, GRANT, SCENE, GuardedS
 from tests.unit.gateway.auth.limited_requests import LARGE, limit, refusal, watch
 from tests.unit.gateway.stage import ALICE, BOB, Stage
 from tests.wording import mentions
+from zetcd.core.mvcc.validation import TXN_DEPTH_MAX, is_too_deep
 from zetcd.errors import (
     InvalidArgument,
     LimitReached,
     PermissionDenied,
     RateLimited,
     RetryClass,
+    TxnTooDeep,
     UserEmpty,
 )
 from zetcd.gateway.auth import limit_accounts
@@ -88,6 +90,26 @@ def test_a_refusal_names_the_limit_and_when_to_try_again(stage: Stage) -> None:
     assert isinstance(stage.do(PutRequest(b"/b/1")), PutResponse)
     stage.now += float(found[1])
     assert isinstance(stage.do(PutRequest(b"/a/1")), PutResponse)
+
+
+@pytest.mark.parametrize("depth", [TXN_DEPTH_MAX + 1, 1_500])
+def test_a_transaction_that_is_too_deep_is_refused_before_it_is_counted(
+    stage: Stage, depth
+) -> None:
+    limit(stage, SLOW)
+    body = b"\x93\x04\x90\x91" * depth + encode(PutRequest(b"/a/1"))
+    requests = [stage.raw_request(body) for _ in range(3)]
+    stage.turn()
+    assert [stage.error(each).number for each in requests] == [TxnTooDeep.number] * 3
+    assert isinstance(stage.do(PutRequest(b"/a/1")), PutResponse)
+
+
+def test_the_deepest_transaction_that_can_be_configured_is_not_too_deep() -> None:
+    deepest = PutRequest(b"/a/1")
+    for _ in range(TXN_DEPTH_MAX):
+        deepest = TxnRequest((), (deepest,))
+    assert not is_too_deep(deepest)
+    assert is_too_deep(TxnRequest((), (), (deepest,)))
 
 
 def test_refusals_of_large_requests_do_not_collect(stage: Stage) -> None:
