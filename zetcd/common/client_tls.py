@@ -1,17 +1,42 @@
-"""Defines how clients of the etcd API verify a server. zetcdctl's fast path uses it too, so it imports only `ssl`."""
+"""Defines how clients of the etcd API verify a server. zetcdctl's fast path uses it too, so it imports little."""
 
 from __future__ import annotations
 
+import os
 import ssl
+from contextlib import suppress
 
 #: OpenSSL's X509_V_ERR_HOSTNAME_MISMATCH.
 _HOSTNAME_MISMATCH = 62
+#: The bundles of Debian, Fedora, RHEL, SUSE and Alpine.
+_SYSTEM_BUNDLES = (
+    "/etc/ssl/certs/ca-certificates.crt",
+    "/etc/pki/ca-trust/extracted/pem/tls-ca-bundle.pem",
+    "/etc/pki/tls/certs/ca-bundle.crt",
+    "/etc/ssl/ca-bundle.pem",
+    "/etc/ssl/cert.pem",
+)
 
 
 def accept_chains_like_go(context: ssl.SSLContext) -> None:
     """Accept an intermediate CA as a trust anchor, and certificates without key identifiers or a key usage."""
     context.verify_flags |= ssl.VERIFY_X509_PARTIAL_CHAIN
     context.verify_flags &= ~ssl.VERIFY_X509_STRICT
+
+
+def trust_system_authorities(context: ssl.SSLContext) -> None:
+    """Trust the CAs of the operating system, or those that OpenSSL's variables name.
+
+    A Python that brings its own OpenSSL would otherwise use its own bundle, which the administrator does not maintain.
+    """
+    bundle = next(filter(os.path.isfile, _SYSTEM_BUNDLES), None)
+    if bundle is None or os.environ.get("SSL_CERT_FILE") or os.environ.get("SSL_CERT_DIR"):
+        context.load_default_certs()
+    else:
+        # Like OpenSSL's default, an empty bundle adds nothing.
+        with suppress(OSError):
+            context.load_verify_locations(bundle)
+        context.load_verify_locations(capath="/etc/ssl/certs")
 
 
 def client_context() -> ssl.SSLContext:

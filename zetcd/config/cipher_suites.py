@@ -47,7 +47,7 @@ TLS13_NAMES: Final = (
 
 
 def openssl_ciphers(names: tuple[str, ...]) -> str:
-    """Return the OpenSSL cipher string for the given suites, or an empty string to use OpenSSL's defaults."""
+    """Return the OpenSSL cipher string for the given suites, or an empty string to use the defaults."""
     return ":".join(dict.fromkeys(OPENSSL_NAMES[name] for name in names if name in OPENSSL_NAMES))
 
 

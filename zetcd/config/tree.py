@@ -251,7 +251,7 @@ class Config:
 
     # --- TLS for clients and members ----------------------------------------------------------
 
-    #: Cipher suites allowed for TLS 1.2, specified by their Go names. If empty, OpenSSL's defaults are used.
+    #: Cipher suites allowed for TLS 1.2, specified by their Go names. If empty, Python's defaults are used.
     cipher_suites: tuple[str, ...] = setting((), shared=True)
     #: Minimum TLS version to accept.
     tls_min_version: str = setting("TLS1.2", choices=("TLS1.2", "TLS1.3"), shared=True)

@@ -17,7 +17,7 @@ from zetcd.client.key_files import KeyFiles
 from zetcd.client.options import ClientOptions, uses_tls
 from zetcd.client.transport import not_connected
 from zetcd.client.web import TlsOptions, parse_web_address, socket_path_of
-from zetcd.common.client_tls import client_context
+from zetcd.common.client_tls import client_context, trust_system_authorities
 from zetcd.errors import InvalidArgument
 from zetcd.messages.client import FrameType, pack_frame
 
@@ -198,7 +198,7 @@ def tls_context(options: TlsOptions) -> ssl.SSLContext:
     elif options.ca_file:
         _load("cacert", options.ca_file, lambda: context.load_verify_locations(options.ca_file))
     else:
-        context.load_default_certs()
+        trust_system_authorities(context)
     if options.cert_file or options.key_file:
         if not (options.cert_file and options.key_file):
             missing = "key" if options.cert_file else "cert"

@@ -21,6 +21,7 @@ from dataclasses import dataclass, field
 from pathlib import Path
 from typing import Final, NoReturn, cast
 
+from zetcd.common.client_tls import trust_system_authorities
 from zetcd.config import Config, TransportSecurity
 from zetcd.config.cipher_suites import openssl_ciphers
 from zetcd.config.rules import format_value
@@ -192,7 +193,7 @@ def client_side(
         context.check_hostname = False
         context.verify_mode = ssl.CERT_NONE
     else:
-        context.load_default_certs(ssl.Purpose.SERVER_AUTH)
+        trust_system_authorities(context)
     return context
 
 
