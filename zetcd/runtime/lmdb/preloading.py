@@ -7,7 +7,7 @@ as large as a slice, so a slice stays within loaded pages if the window that it 
        ├───────▼──────────┼──────────────────┤ · · ·
              loaded             loaded         not yet
 
-Reading twice doubles a task's CPU time, so the thread reads nothing while the whole file is cached.
+Reading twice doubles a task's CPU time, so the thread reads nothing while it knows that the whole file is cached.
 
 Invariant: only speed depends on the thread. If it fails, the task reads the pages itself, and reports any damage.
 """

@@ -26,6 +26,11 @@ _mincore: Final = ctypes.CDLL(None).mincore
 _mincore.argtypes = (ctypes.c_void_p, ctypes.c_size_t, ctypes.c_void_p)
 
 
+def has_call_filter() -> bool:
+    """Return whether seccomp restricts this process. systemd's ``@system-service`` kills a caller of mincore."""
+    return b"\nSeccomp:\t2" in Path("/proc/self/status").read_bytes()
+
+
 class ReadAhead:
     """Controls read-ahead for this process's memory map of a file. Read-ahead is initially disabled."""
 
@@ -43,9 +48,9 @@ class ReadAhead:
                     self._maps.append((start, end - start))
 
     def is_all_cached(self) -> bool:
-        """Return whether every page of the file is in memory. This takes milliseconds for each gigabyte."""
+        """Return whether every page of the file is known to be in memory. This takes milliseconds per gigabyte."""
         size = os.fstat(self._descriptor).st_size
-        if not self._maps or size > self._maps[0][1]:
+        if not self._maps or size > self._maps[0][1] or has_call_filter():
             return False
         flags = ctypes.create_string_buffer(-(-size // mmap.PAGESIZE))
         failed: int = _mincore(self._maps[0][0], size, flags)

@@ -18,6 +18,7 @@ from zetcd.core.mvcc.backend import Table
 from zetcd.messages.kv import CompactionRequest, PutRequest
 from zetcd.runtime.lmdb.defragmentation import DefragmentableStore
 from zetcd.runtime.lmdb.file_names import TABLES_NAME
+from zetcd.runtime.lmdb.read_ahead import has_call_filter
 
 
 @pytest.fixture(scope="module")
@@ -89,6 +90,7 @@ def bytes_read(whose):
     return int(Path("/proc", whose, "io").read_text().split()[1])
 
 
+@pytest.mark.skipif(has_call_filter(), reason="these tests run under a policy of their own")
 @pytest.mark.parametrize("task", [defragment, compact, scan])
 def test_a_cached_store_is_not_read_twice(filled, tmp_path, task):
     with uncached(filled, tmp_path / "db") as store:
