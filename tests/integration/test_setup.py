@@ -85,6 +85,22 @@ def test_the_first_recovery_file_restores_data_and_access_after_a_rotation(site)
     assert f"of cluster {restored:016x}" in site.type("c", "init --restore recovery.secret")
 
 
+def test_a_restored_cluster_is_the_default_even_if_its_archive_has_only_a_base_backup(site):
+    site.archive("a")
+    with site.client("a") as root:
+        root.put(b"key", b"value")
+    site.stop("a")
+    site.archive("a")
+    site.type("b", "init --restore recovery.secret")
+    site.start("b")
+    site.stop("b")
+    site.archive("b")
+    restored = f"{read_secret(site.directory / 'b/join.secret').cluster_id:016x}"
+    for segment in site.directory.glob(f"archive/{restored}/log/*"):
+        segment.unlink()
+    assert f"of cluster {restored}" in site.type("c", "init --restore recovery.secret")
+
+
 def test_values_under_the_disk_key_of_an_abandoned_rotation_are_restored(site):
     assert "Restart each application" in site.type("a", "rotate begin")
     site.stop("a")

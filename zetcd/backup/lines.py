@@ -139,6 +139,14 @@ def last_time(folder: StoredArchive) -> int:
     return folder.time_of(contents.newest.last, contents) if contents.newest else 0
 
 
+def state_time(folder: StoredArchive) -> int:
+    """Return `last_time`, or else the time of the latest base backup, which may be all that a folder holds."""
+    if time_ms := last_time(folder):
+        return time_ms
+    manifests = folder.records.manifests(folder.recent_contents().bases[-1:])
+    return max((each.state_ms for each in manifests.values()), default=0)
+
+
 def choose(folder: StoredArchive) -> None:
     """Make a folder the current one, resolving any dispute between clones of the cluster."""
     lines = folder.lineages()
