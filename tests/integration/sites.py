@@ -63,11 +63,11 @@ class Site:
         self.start(name)
         return self.type(name, f"join {name}/join.secret {options}")
 
-    def client(self, name, identity=""):
+    def client(self, name, identity="", timeout=30):
         identity = identity or f"{name}/root"
         ca_file = f"{identity.partition('/')[0]}/ca.crt"
         tls = TlsOptions(ca_file=ca_file, cert_file=f"{identity}.crt", key_file=f"{identity}.key")
-        options = ClientOptions(tls=tls, timeout=30)
+        options = ClientOptions(tls=tls, timeout=timeout)
         return Client(f"https://127.0.0.1:{self.ports[name]}", options=options)
 
     def native_shop(self, name):

@@ -5,12 +5,15 @@ The same scenario runs under systemd in tests/manual/test_setup.py.
 
 from __future__ import annotations
 
+from concurrent.futures import ThreadPoolExecutor
+
 import pytest
 
 from tests.integration import sites
 from tests.integration.cluster import wait_until
 from zetcd.config import load_config
 from zetcd.errors import AuthFailed, PermissionDenied
+from zetcd.setup import learner
 from zetcd.setup.host import Host
 from zetcd.setup.recovery import make_recovery_file
 from zetcd.setup.secret import read_secret
@@ -99,6 +102,22 @@ def test_a_restored_cluster_is_the_default_even_if_its_archive_has_only_a_base_b
     for segment in site.directory.glob(f"archive/{restored}/log/*"):
         segment.unlink()
     assert f"of cluster {restored}" in site.type("c", "init --restore recovery.secret")
+
+
+def test_a_learner_is_promoted_although_the_cluster_was_away_for_a_while(site, capsys):
+    site.type("b", "join a/join.secret")
+    site.start("b")
+    with site.client("a") as client:
+        (own,) = [each for each in client.member_list().members if each.is_learner]
+    site.stop("a")
+    with site.client("a", timeout=1) as client, ThreadPoolExecutor(1) as pool:
+        promotion = pool.submit(learner.promote, client, own)
+        wait_until(
+            lambda: promotion.done() or "Waiting for the cluster" in capsys.readouterr().out,
+            "a call has failed",
+        )
+        site.start("a")
+        assert promotion.result().voters == 2
 
 
 def test_values_under_the_disk_key_of_an_abandoned_rotation_are_restored(site):

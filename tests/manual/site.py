@@ -25,7 +25,10 @@ export AWS_ENDPOINT_URL=http://10.0.0.9:9000 AWS_REGION=test AWS_ACCESS_KEY_ID=o
 _IN_OPEN_SHELL = """
 if [ -e /run/shell ]; then . /run/shell; fi
 {script}
+# `set -e` overlooks a failure on the left of &&.
+code=$?
 {{ export -p; echo "cd '$PWD'"; }} >/run/shell
+exit $code
 """
 
 

@@ -15,8 +15,9 @@ from zetcd.errors import (
     ExitCode,
     LearnerNotReady,
     MemberNotLearner,
+    RetryClass,
     TooManyLearners,
-    UnknownOutcome,
+    ZetcdError,
 )
 from zetcd.health.replacement import Action, successor_step
 from zetcd.health.verdict import Verdict
@@ -57,22 +58,32 @@ def add(host: Host, client: Client, config: Config) -> Member:
 
 def promote(client: Client, own: Member) -> Verdict:
     """Promote a learner once it has caught up, and return a health verdict that lists it as a voter."""
-    began = reported_at = last_contact = time.monotonic()
-    while (move := successor_step(own, verdict := client.health())).action is not Action.DONE:
+    began = last_contact = time.monotonic()
+    report_at = began + _PROGRESS_SECONDS
+    while True:
+        try:
+            move = successor_step(own, verdict := client.health())
+            if move.action is Action.DONE:
+                return verdict
+            if any(each.id == f"{own.id:x}" and each.answers for each in verdict.members):
+                last_contact = time.monotonic()
+            if move.action is Action.PROMOTE:
+                with suppress(LearnerNotReady, MemberNotLearner):
+                    client.member_promote(own.id)
+            text = move.text
+        except ZetcdError as error:
+            # A change of leader or a timeout must not leave a learner behind. Both calls are safe to repeat.
+            if error.retry is RetryClass.NEVER:
+                raise
+            text = f"Waiting for the cluster ({error})."
         now = time.monotonic()
-        if any(each.id == f"{own.id:x}" and each.answers for each in verdict.members):
-            last_contact = now
         if now - last_contact > _TIMEOUT_SECONDS or now - began > _CATCH_UP_SECONDS:
-            text = (
-                f"{own.name} is not a voting member yet. {move.text} Check the member's logs, then run this "
-                "command again"
+            raise SetupError(
+                f"{own.name} is not a voting member yet. {text} Check the member's logs, then run this "
+                "command again",
+                ExitCode.JOIN,
             )
-            raise SetupError(text, ExitCode.JOIN)
-        if move.action is Action.PROMOTE:
-            with suppress(LearnerNotReady, MemberNotLearner, UnknownOutcome):
-                client.member_promote(own.id)
-        elif now - reported_at >= _PROGRESS_SECONDS:
-            reported_at = now
-            print_line(f"  {move.text}")
+        if text and now >= report_at:
+            report_at = now + _PROGRESS_SECONDS
+            print_line(f"  {text}")
         time.sleep(_POLL_SECONDS)
-    return verdict
