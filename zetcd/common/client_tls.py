@@ -33,7 +33,7 @@ def trust_system_authorities(context: ssl.SSLContext) -> None:
     if bundle is None or os.environ.get("SSL_CERT_FILE") or os.environ.get("SSL_CERT_DIR"):
         context.load_default_certs()
     else:
-        # Like OpenSSL's default, an empty bundle adds nothing.
+        # As with load_default_certs, a bundle that is empty or unreadable adds no CAs.
         with suppress(OSError):
             context.load_verify_locations(bundle)
         context.load_verify_locations(capath="/etc/ssl/certs")

@@ -326,7 +326,7 @@ class NativeGateway(ProtocolGateway):
         except DECODE_FAILURES as error:
             self._replies.send(session, error_frame(request_id, _decode_error(frame, error)))
             return
-        # Only the C stack limits the decoder. The limits and the audit log recurse before a request is validated.
+        # Only the C stack limits the decoder's depth, and the audit log recurses into requests that are invalid.
         if type(request) is TxnRequest and is_too_deep(request):
             self._replies.send(session, error_frame(request_id, TxnTooDeep()))
             return
