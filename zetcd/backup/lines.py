@@ -134,17 +134,15 @@ def dispute_if_not_current(folder: StoredArchive) -> bool:
 
 
 def last_time(folder: StoredArchive) -> int:
-    """Return the time of a folder's latest change as Unix time in milliseconds, or 0 if unknown."""
+    """Return the time of a folder's latest change as Unix time in milliseconds, or 0 if unknown.
+
+    That change may be only in a base backup, if the segments are missing or end before it.
+    """
     contents = folder.recent_contents()
-    return folder.time_of(contents.newest.last, contents) if contents.newest else 0
-
-
-def state_time(folder: StoredArchive) -> int:
-    """Return `last_time`, or else the time of the latest base backup, which may be all that a folder holds."""
-    if time_ms := last_time(folder):
-        return time_ms
-    manifests = folder.records.manifests(folder.recent_contents().bases[-1:])
-    return max((each.state_ms for each in manifests.values()), default=0)
+    log_end = contents.newest.last if contents.newest else 0
+    log_ms = folder.time_of(log_end, contents)
+    later = [each for each in contents.bases[-1:] if each.index > log_end or not log_ms]
+    return max([log_ms, *(each.state_ms for each in folder.records.manifests(later).values())])
 
 
 def choose(folder: StoredArchive) -> None:

@@ -18,7 +18,7 @@ from typing import Final, NamedTuple
 from msgspec.structs import replace
 
 from zetcd.backup import activity, catalog
-from zetcd.backup.lines import last_time, state_time
+from zetcd.backup.lines import last_time
 from zetcd.backup.points import RestorePoint, RestoreTarget, find
 from zetcd.backup.replay import ArchiveReplay, Progress
 from zetcd.backup.repository import ArchiveKeys, StoredArchive
@@ -305,7 +305,7 @@ def _latest(there: list[catalog.NamedArchive], deposits: list[recovery.ArchivedS
     The default is the chosen or else the most recently restored cluster, provided that no other cluster has a newer
     change. If there is no default, return an empty string so that the user has to choose.
     """
-    changed = {e.archive.cluster_id: state_time(e.archive) for e in there}
+    changed = {e.archive.cluster_id: last_time(e.archive) for e in there}
     known = [each.cluster_id for each in deposits if changed.get(each.cluster_id)]
     if (chosen := catalog.standing_choice(there)) and chosen.cluster_id in known:
         return f"{chosen.cluster_id:x}"

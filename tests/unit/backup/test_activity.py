@@ -9,16 +9,17 @@ import pytest
 from tests.unit.backup.archives import archive_of, days_of
 from zetcd.backup.activity import find_rivalry, growing, read_ends
 from zetcd.backup.archiver import Archiver
-from zetcd.backup.catalog import archives_in, exact_name, standing_choice
+from zetcd.backup.catalog import archives_in, exact_name, newest_history, standing_choice
 from zetcd.backup.lines import choose
 from zetcd.backup.maintenance import ArchiveMaintenance
 from zetcd.backup.member_state import MemberObservation
 from zetcd.backup.repository import StoredArchive
 from zetcd.backup.stores.directory import DirectoryStore
 from zetcd.core.archive.growth import Rivalry
-from zetcd.core.archive.manifests import HistoryRecord
+from zetcd.core.archive.manifests import HistoryRecord, Manifest
 from zetcd.core.archive.object_names import BaseName
 from zetcd.core.archive.segment import DIGEST_AT_START, Timestamp
+from zetcd.errors import NotArchived
 from zetcd.messages.raft import EntryType, LogEntry
 from zetcd.runtime.files.archive_hold import read_summary
 
@@ -52,6 +53,12 @@ def begin(store, cluster_id, second, suffix=""):
 def write(folder, revision, second, *, is_late=False):
     seen = Timestamp(0 if is_late else (second - 1) * 1000, second * 1000, revision, revision)
     folder.put_segment([LogEntry(EntryType.NORMAL, 1, revision)], DIGEST_AT_START, (seen,))
+
+
+def write_base(store, folder, revision, second):
+    base = BaseName(revision, 1, "0" * 16, is_sealed=False)
+    store.put(f"{folder.name}/{base}", [b""])
+    folder.records.put_manifest(base, Manifest(revision, 0, second * 1000))
 
 
 @pytest.fixture
@@ -89,6 +96,31 @@ def test_a_choice_stands_until_another_cluster_changes(store, old):
     assert standing_choice(archives_in(store)).name == old.name
     write(new, 2, int(time.time()) + 60)
     assert standing_choice(archives_in(store)) is None
+
+
+def test_a_base_backup_of_another_cluster_ends_a_choice(store, old):
+    choose(old)
+    write_base(store, begin(store, 3, 1000), 5, int(time.time()) + 60)
+    assert standing_choice(archives_in(store)) is None
+
+
+def test_a_history_with_only_a_base_backup_is_the_default_until_an_earlier_one_changes(store, old):
+    new = begin(store, 7, 1000, "a" * 16)
+    write_base(store, new, 5, 1010)
+    assert newest_history(archives_in(store), "url", print).name == new.name
+    write(old, 3, 1100)
+    with pytest.raises(NotArchived, match="--cluster"):
+        newest_history(archives_in(store), "url", print)
+
+
+def test_a_base_backup_beyond_the_log_of_an_earlier_history_counts_as_a_change(store, old):
+    new = begin(store, 7, 1000, "a" * 16)
+    write(new, 1, 1010)
+    write_base(store, old, 2, 1100)
+    assert newest_history(archives_in(store), "url", print).name == new.name
+    write_base(store, old, 9, 1100)
+    with pytest.raises(NotArchived, match="--cluster"):
+        newest_history(archives_in(store), "url", print)
 
 
 def test_late_uploads_raise_nothing(store, old):
