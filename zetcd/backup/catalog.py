@@ -100,8 +100,9 @@ def newest_history(
                 f"{url} contains multiple histories for this cluster, and the newest history is not the most "
                 f"recently updated: select one with --cluster{_overview(found)}"
             )
+        which = "chosen" if line.is_chosen else "newest"
         note(
-            f"using the newest history, {newest.name}; use --cluster to select an older one:{_overview(found)}"
+            f"using the {which} history, {newest.name}; use --cluster to select another:{_overview(found)}"
         )
     newest.archive.note = note
     return newest.archive

@@ -25,6 +25,7 @@ from zetcd.backup.repository import StoredArchive
 from zetcd.backup.run import ArchiverLoop
 from zetcd.backup.stores.directory import DirectoryStore
 from zetcd.commands.backup.options import ArchiveSource
+from zetcd.core.archive.manifests import HistoryRecord
 from zetcd.runtime.files.archive_hold import read_summary
 
 
@@ -97,6 +98,15 @@ def test_two_living_copies_need_a_choice(place, copy, before, after) -> None:
     assert not original.archive().is_disputed
     assert keys_in(place) == own_keys(original, place)
     assert clone.archive().is_disputed, "the choice does not hide a copy that still runs"
+
+
+def test_a_choice_among_clusters_names_the_flag_that_a_restore_needs(place, copy) -> None:
+    own = copy().archive()
+    assert "--cluster" not in run("choose", place, own.name).stdout
+    StoredArchive(DirectoryStore(place), CLUSTER + 1).records.claim(HistoryRecord("b" * 16, 1))
+    assert f"--cluster {CLUSTER:016x}" in run("choose", place, own.name).stdout
+    assert run("get", place).exit_code == 1
+    assert keys_in(place, "--cluster", f"{CLUSTER:016x}") == own_keys(own, place)
 
 
 def test_a_choice_holds_if_the_other_clock_was_ahead(place, copy, monkeypatch) -> None:

@@ -228,15 +228,24 @@ def choose_command(url: str, cluster: str, *, may_ask_metadata: bool) -> None:
     CLUSTER is the name that zetcd backup list shows for the original cluster or one of its clones. Before you choose
     one, stop the archivers for all the others. This command does not delete anything.
     """
+    from zetcd.backup.catalog import archives_in, select_archives  # noqa: PLC0415
     from zetcd.backup.lines import choose  # noqa: PLC0415
 
     with exit_on_error():
-        found = ArchiveSource(url, cluster, may_ask_metadata=may_ask_metadata).archives()
+        there = archives_in(ArchiveSource(url, cluster, may_ask_metadata=may_ask_metadata).store())
+        found = select_archives(there, url, cluster)
         if len(found) > 1:
             names = ", ".join(each.name for each in found)
             raise InvalidArgument(f"CLUSTER must be one of {names}, not {cluster!r}")
-        choose(found[0].archive)
-    click.echo(f"Restores will now use {found[0].name} by default.")
+        name, archive = found[0]
+        choose(archive)
+    if all(each.archive.cluster_id == archive.cluster_id for each in there):
+        click.echo(f"Restores will now use {name} by default.")
+    else:
+        click.echo(
+            f"zetcd init --restore will now prefer {name}. The archive also contains other clusters, so "
+            f"zetcd backup restore still needs --cluster {archive.cluster_id:016x}."
+        )
 
 
 def _member(config_file: Path | None, data_dir: Path | None, wal_dir: Path | None) -> Config:
