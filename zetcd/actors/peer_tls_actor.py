@@ -82,9 +82,10 @@ class PeerTlsActor(Actor):
             self._due.clear()
             self.run_once()
             # Add a millisecond, because the event loop rounds its timers and may wake up early.
-            with suppress(TimeoutError):
-                async with asyncio.timeout(self.wait_seconds(self.clock.now()) + 0.001):
-                    await self._due.wait()
+            seconds = self.wait_seconds(self.clock.now()) + 0.001
+            timer = asyncio.get_running_loop().call_later(seconds, self._due.set)
+            await self._due.wait()
+            timer.cancel()
 
     def handle(self, sender: Address, message: Message, now: float) -> None:
         """Ignore the message, because the relay does not depend on other actors."""

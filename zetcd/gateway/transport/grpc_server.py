@@ -7,7 +7,6 @@ passes it to the application as a single batch, and performs one write per conne
 from __future__ import annotations
 
 import asyncio
-import contextlib
 import socket
 import ssl
 from collections import deque
@@ -221,8 +220,10 @@ class SocketServer[E]:
         self._listeners.clear()
         self.transport.drain(self._loop.time(), grace_seconds)
         self.wake()
-        with contextlib.suppress(TimeoutError):
-            await asyncio.wait_for(self._is_idle.wait(), grace_seconds + 0.1)
+        # A timeout would cancel the wait, which compiled code does through a deprecated form of throw().
+        deadline = self._loop.call_later(grace_seconds + 0.1, self._is_idle.set)
+        await self._is_idle.wait()
+        deadline.cancel()
         for connection in list(self._connections.values()):
             connection.socket.abort()
         if self._timer is not None:
