@@ -101,6 +101,14 @@ def test_a_restored_cluster_is_the_default_even_if_its_archive_has_only_a_base_b
     restored = f"{read_secret(site.directory / 'b/join.secret').cluster_id:016x}"
     for segment in site.directory.glob(f"archive/{restored}/log/*"):
         segment.unlink()
+    manifests = {
+        each: each.read_bytes() for each in site.directory.glob(f"archive/{restored}/base/*.json")
+    }
+    for each in manifests:
+        each.unlink()
+    site.type("c", "init --restore recovery.secret", "select one with --cluster")
+    for each, content in manifests.items():
+        each.write_bytes(content)
     assert f"of cluster {restored}" in site.type("c", "init --restore recovery.secret")
 
 

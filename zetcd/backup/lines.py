@@ -141,8 +141,12 @@ def last_time(folder: StoredArchive) -> int:
     contents = folder.recent_contents()
     log_end = contents.newest.last if contents.newest else 0
     log_ms = folder.time_of(log_end, contents)
-    later = [each for each in contents.bases[-1:] if each.index > log_end or not log_ms]
-    return max([log_ms, *(each.state_ms for each in folder.records.manifests(later).values())])
+    base_end = contents.bases[-1].index if contents.bases else 0
+    if log_ms and base_end <= log_end:
+        return log_ms
+    # Uploading the same state again is not a change.
+    copies = folder.records.manifests(each for each in contents.bases if each.index == base_end)
+    return max(log_ms, min((each.state_ms for each in copies.values()), default=0))
 
 
 def choose(folder: StoredArchive) -> None:

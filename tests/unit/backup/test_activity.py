@@ -56,7 +56,7 @@ def write(folder, revision, second, *, is_late=False):
 
 
 def write_base(store, folder, revision, second):
-    base = BaseName(revision, 1, "0" * 16, is_sealed=False)
+    base = BaseName(revision, 1, f"{second:016x}")
     store.put(f"{folder.name}/{base}", [b""])
     folder.records.put_manifest(base, Manifest(revision, 0, second * 1000))
 
@@ -121,6 +121,14 @@ def test_a_base_backup_beyond_the_log_of_an_earlier_history_counts_as_a_change(s
     write_base(store, old, 9, 1100)
     with pytest.raises(NotArchived, match="--cluster"):
         newest_history(archives_in(store), "url", print)
+
+
+def test_another_base_backup_of_the_same_state_is_not_a_change(store, old):
+    write_base(store, old, 9, 995)
+    new = begin(store, 7, 1000, "a" * 16)
+    write(new, 1, 1010)
+    write_base(store, old, 9, 1100)
+    assert newest_history(archives_in(store), "url", print).name == new.name
 
 
 def test_late_uploads_raise_nothing(store, old):
