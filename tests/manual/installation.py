@@ -22,6 +22,10 @@ from tests.manual.machines import PYTHON, Machine
 ROOT = Path(__file__).parents[2]
 CURRENT, PREVIOUS = "current", "0.5.0"
 _LINK = "/opt/zetcd-release"
+#: 0.5.0 was written for Debian's Python, and calls a function that portable builds of Python lack.
+_LIKE_DEBIANS_PYTHON = """import ctypes, os
+vars(os).setdefault("memfd_create", lambda name: ctypes.CDLL(None).memfd_create(name.encode(), 1))
+"""
 
 
 def build(directory: Path, *, with_previous: bool) -> None:
@@ -40,6 +44,7 @@ def build(directory: Path, *, with_previous: bool) -> None:
         shutil.copy(library, directory / CURRENT)
     if with_previous:
         released.unpack(directory / PREVIOUS, RELEASES[PREVIOUS])
+        (directory / PREVIOUS / "sitecustomize.py").write_text(_LIKE_DEBIANS_PYTHON)
     for release in (CURRENT, PREVIOUS)[: 1 + with_previous]:
         compileall.compile_dir(directory / release, quiet=1)
     for each in metadata.distribution("zetcd").entry_points.select(group="console_scripts"):
