@@ -266,7 +266,8 @@ class OSFileSystem:
         directory = Path(path)
         missing = [each for each in (directory, *directory.parents) if not each.exists()]
         for each in reversed(missing):
-            each.mkdir(mode=DIRECTORY_MODE)
+            # At a member's first start, several actors create the same directories.
+            each.mkdir(mode=DIRECTORY_MODE, exist_ok=True)
             self.sync_directory(str(each.parent))
 
     def open(self, path: str, *, is_new: bool = False, is_read_only: bool = False) -> OSFile:

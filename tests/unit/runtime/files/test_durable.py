@@ -98,6 +98,18 @@ def test_directories_and_files_are_the_owners_alone(tmp_path: Path) -> None:
     assert stat.S_IMODE((path / "f").stat().st_mode) == 0o600
 
 
+def test_another_process_may_make_the_same_directory_meanwhile(tmp_path, monkeypatch):
+    directory, synced = tmp_path / "member/snap", []
+
+    def fsync(descriptor):
+        synced.append(Path(f"/proc/self/fd/{descriptor}").readlink())
+        directory.mkdir(exist_ok=True)
+
+    monkeypatch.setattr(os, "fsync", fsync)
+    OSFileSystem().make_directory(str(directory))
+    assert synced == [tmp_path, directory.parent]
+
+
 def test_a_directory_that_is_there_keeps_its_mode(tmp_path: Path) -> None:
     path = tmp_path / "open"
     path.mkdir()
