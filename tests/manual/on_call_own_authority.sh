@@ -11,6 +11,8 @@ zetcd backup run /etc/zetcd/config.toml --to copy --once --recipient "$(grep -o 
 systemctl start zetcd-archive
 zetcd backup verify copy --identity backup.key --encryption-key-file /etc/zetcd/disk.keys
 zetcd backup choose copy "$(ls copy)"
+zetcd backup restore --from copy --cluster "$(ls copy)" --identity backup.key \
+  --encryption-key-file /etc/zetcd/disk.keys --data-dir from-the-copy
 
 mkdir -p /var/lib/prometheus/node-exporter
 cp deploy/zetcd-backup-proof.service /etc/systemd/system/
