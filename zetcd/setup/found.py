@@ -307,8 +307,8 @@ def _latest(there: list[catalog.NamedArchive], deposits: list[recovery.ArchivedS
     """
     changed = {e.archive.cluster_id: last_time(e.archive) for e in there}
     # A base backup whose manifest is missing has no time, but its cluster must not be passed over.
-    stored = {e.archive.cluster_id for e in there if e.archive.sizes("base/")}
-    known = [e.cluster_id for e in deposits if changed.get(e.cluster_id) or e.cluster_id in stored]
+    stored = {e.cluster_id for _, e in there if changed[e.cluster_id] or e.sizes("base/")}
+    known = [each.cluster_id for each in deposits if each.cluster_id in stored]
     if (chosen := catalog.standing_choice(there)) and chosen.cluster_id in known:
         return f"{chosen.cluster_id:x}"
     return f"{known[-1]:x}" if known and changed[known[-1]] == max(changed.values()) else ""
