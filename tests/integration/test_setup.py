@@ -110,6 +110,11 @@ def test_a_restored_cluster_is_the_default_even_if_its_archive_has_only_a_base_b
     for each, content in manifests.items():
         each.write_bytes(content)
     assert f"of cluster {restored}" in site.type("c", "init --restore recovery.secret")
+    # Without any time, the archive cannot tell which cluster is the later one.
+    for pattern in ("archive/*/log/*", "archive/*/base/*.json"):
+        for each in site.directory.glob(pattern):
+            each.unlink()
+    site.type("d", "init --restore recovery.secret", "select one with --cluster")
 
 
 def test_a_learner_is_promoted_although_the_cluster_was_away_for_a_while(site, capsys):

@@ -311,7 +311,7 @@ def _latest(there: list[catalog.NamedArchive], deposits: list[recovery.ArchivedS
     known = [each.cluster_id for each in deposits if each.cluster_id in stored]
     if (chosen := catalog.standing_choice(there)) and chosen.cluster_id in known:
         return f"{chosen.cluster_id:x}"
-    return f"{known[-1]:x}" if known and changed[known[-1]] == max(changed.values()) else ""
+    return f"{known[-1]:x}" if known and changed[known[-1]] == max(changed.values()) > 0 else ""
 
 
 def _require_stopped(access: ArchiveAccess, order: RestoreOptions) -> None:
