@@ -11,7 +11,7 @@ from collections.abc import Callable, Sequence
 from contextlib import suppress
 from typing import NamedTuple
 
-from zetcd.backup.lines import has_forked, last_time
+from zetcd.backup.lines import has_forked, last_change
 from zetcd.backup.listing import list_ranges, ranges_text
 from zetcd.backup.repository import ArchiveKeys, StoredArchive
 from zetcd.backup.stores.object_store import ObjectStore
@@ -93,11 +93,15 @@ def newest_history(
         )
     if older:
         _check_undisputed(found, url)
-        *ends, end = (last_time(each.archive) for each in found)
+        *ends, end = (last_change(each.archive) for each in found)
         line = newest.archive.lineage()
-        if end and max(ends) > max(end, line.rank if line.is_chosen else 0):
+        if line.is_chosen:
+            is_doubtful = any(each.wall_ms > max(end.wall_ms, line.rank) for each in ends)
+        else:
+            is_doubtful = any(each.may_follow(end) for each in ends)
+        if end.exists and is_doubtful:
             raise NotArchived(
-                f"{url} contains multiple histories for this cluster, and the newest history is not the most "
+                f"{url} contains multiple histories for this cluster, and the newest history may not be the most "
                 f"recently updated: select one with --cluster{_overview(found)}"
             )
         which = "chosen" if line.is_chosen else "newest"
@@ -114,7 +118,8 @@ def standing_choice(there: Sequence[NamedArchive]) -> StoredArchive | None:
     chosen = max(lines, key=lines.__getitem__, default=None)
     if chosen is None or not lines[chosen].is_chosen:
         return None
-    is_overtaken = any(last_time(each) > lines[chosen].rank for each in lines if each is not chosen)
+    ends = (last_change(each).wall_ms for each in lines if each is not chosen)
+    is_overtaken = any(each > lines[chosen].rank for each in ends)
     return None if is_overtaken else chosen
 
 

@@ -8,7 +8,9 @@ then decides which folder to restore from.
 from __future__ import annotations
 
 import time
+from collections.abc import Iterable
 from enum import Enum, auto
+from typing import NamedTuple
 
 import structlog
 
@@ -133,28 +135,44 @@ def dispute_if_not_current(folder: StoredArchive) -> bool:
     return True
 
 
-def last_time(folder: StoredArchive) -> int:
-    """Return the time of a folder's latest change as Unix time in milliseconds, or 0 if unknown.
+class LastChange(NamedTuple):
+    """When a folder was last changed."""
 
-    That change may be only in a base backup, if the segments are missing or end before it.
-    """
+    #: The latest time that can be read, as Unix time in milliseconds, or 0 if there is none.
+    wall_ms: int
+    #: Whether a later change has lost its time, because its segment is damaged or its manifest is missing.
+    is_uncertain: bool
+
+    @property
+    def exists(self) -> bool:
+        """Whether the folder holds any change."""
+        return self.is_uncertain or self.wall_ms > 0
+
+    def may_follow(self, other: LastChange) -> bool:
+        """Return whether this change could be later than ``other``."""
+        return self.is_uncertain or self.wall_ms > other.wall_ms
+
+
+def last_change(folder: StoredArchive) -> LastChange:
+    """Find a folder's latest change. It may be only in a base backup, if the segments are missing or end before it."""
     contents = folder.recent_contents()
     log_end = contents.newest.last if contents.newest else 0
     log_ms = folder.time_of(log_end, contents)
     base_end = contents.bases[-1].index if contents.bases else 0
     if log_ms and base_end <= log_end:
-        return log_ms
+        return LastChange(log_ms, is_uncertain=False)
     # Uploading the same state again is not a change.
     copies = folder.records.manifests(each for each in contents.bases if each.index == base_end)
-    return max(log_ms, min((each.state_ms for each in copies.values()), default=0))
+    base_ms = min((each.state_ms for each in copies.values()), default=0)
+    is_uncertain = log_end > base_end or bool(contents.bases and not base_ms)
+    return LastChange(max(log_ms, base_ms), is_uncertain)
 
 
-def choose(folder: StoredArchive) -> None:
-    """Make a folder the current one, resolving any dispute between clones of the cluster."""
-    lines = folder.lineages()
-    # A restore does not trust the chosen folder if another folder was modified after the choice was made. The other
-    # folder's timestamps may be ahead of our clock, so take them into account.
-    ends = [
-        last_time(folder.of_history(each.suffix)) for each in lines if each.suffix != folder.suffix
-    ]
-    folder.put_claim(chosen_name(next_rank(lines, max([time.time_ns() // 1_000_000, *ends]))))
+def choose(folder: StoredArchive, folders: Iterable[StoredArchive]) -> None:
+    """Make a folder the current one among all ``folders`` of an archive, resolving any dispute between clones."""
+    # A restore does not trust the choice if another folder was modified or chosen later. The other folders' timestamps
+    # may be ahead of our clock, so take them into account.
+    others = [each for each in folders if each.name != folder.name]
+    lines = [*folder.lineages(), *(each.lineage() for each in others)]
+    ends = [time.time_ns() // 1_000_000, *(last_change(each).wall_ms for each in others)]
+    folder.put_claim(chosen_name(next_rank(lines, max(ends))))

@@ -18,7 +18,7 @@ from typing import Final, NamedTuple
 from msgspec.structs import replace
 
 from zetcd.backup import activity, catalog
-from zetcd.backup.lines import last_time
+from zetcd.backup.lines import last_change
 from zetcd.backup.points import RestorePoint, RestoreTarget, find
 from zetcd.backup.replay import ArchiveReplay, Progress
 from zetcd.backup.repository import ArchiveKeys, StoredArchive
@@ -269,7 +269,8 @@ def _plan_restore(
     def make_data() -> None:
         host.write(host.directory / _SELECTION_NAME, order.selection, FileMode.ADMINISTRATOR)
         outcome = restore(archive, point, config, Recovery(above=above), progress)
-        end = f"The archive ends at {time_text(last)}." if (last := last_time(archive)) else ""
+        last = last_change(archive).wall_ms
+        end = f"The archive ends at {time_text(last)}." if last else ""
         print_line(
             f"  restored revision {outcome.revision} of cluster {archive.name}. {point.note or end}"
         )
@@ -302,16 +303,18 @@ def _find_point(
 def _latest(there: list[catalog.NamedArchive], deposits: list[recovery.ArchivedSecret]) -> str:
     """Return the id of the cluster to restore by default.
 
-    The default is the chosen or else the most recently restored cluster, provided that no other cluster has a newer
-    change. If there is no default, return an empty string so that the user has to choose.
+    The default is the chosen or else the most recently restored cluster, provided that no other cluster may have a
+    newer change. If there is no default, return an empty string so that the user has to choose.
     """
-    changed = {e.archive.cluster_id: last_time(e.archive) for e in there}
-    # A base backup whose manifest is missing has no time, but its cluster must not be passed over.
-    stored = {e.cluster_id for _, e in there if changed[e.cluster_id] or e.sizes("base/")}
+    changes = {each.cluster_id: last_change(each) for _, each in there}
+    stored = {cluster_id: each for cluster_id, each in changes.items() if each.exists}
     known = [each.cluster_id for each in deposits if each.cluster_id in stored]
     if (chosen := catalog.standing_choice(there)) and chosen.cluster_id in known:
         return f"{chosen.cluster_id:x}"
-    return f"{known[-1]:x}" if known and changed[known[-1]] == max(changed.values()) > 0 else ""
+    if not known:
+        return ""
+    own = stored.pop(known[-1])
+    return "" if any(each.may_follow(own) for each in stored.values()) else f"{known[-1]:x}"
 
 
 def _require_stopped(access: ArchiveAccess, order: RestoreOptions) -> None:

@@ -84,7 +84,7 @@ def test_an_earlier_cluster_or_history_is_reported_for_ten_minutes(store, old, c
     write(old, 3, 1100)
     assert find_rivalry(store, 1699) == Rivalry(exact_name(old), exact_name(new), 1_100_000)
     assert find_rivalry(store, 1700) is None
-    choose(old)
+    choose(old, [each for _, each in archives_in(store)])
     assert find_rivalry(store, 1110) is None
 
 
@@ -92,14 +92,14 @@ def test_a_choice_stands_until_another_cluster_changes(store, old):
     new = begin(store, 3, 1000)
     write(new, 1, 1010)
     assert standing_choice(archives_in(store)) is None
-    choose(old)
+    choose(old, [each for _, each in archives_in(store)])
     assert standing_choice(archives_in(store)).name == old.name
     write(new, 2, int(time.time()) + 60)
     assert standing_choice(archives_in(store)) is None
 
 
 def test_a_base_backup_of_another_cluster_ends_a_choice(store, old):
-    choose(old)
+    choose(old, [each for _, each in archives_in(store)])
     write_base(store, begin(store, 3, 1000), 5, int(time.time()) + 60)
     assert standing_choice(archives_in(store)) is None
 
@@ -194,4 +194,4 @@ def test_an_archiver_of_init_tells_its_member(store, old, history, tmp_path, is_
         for now, is_reported in ((0, is_from_init), (29, is_from_init), (30, False)):
             maintenance.step(archiver, now, waits=True)
             assert bool(read_summary(history.paths.wal_dir).rivalry) == is_reported
-            choose(old)
+            choose(old, [each for _, each in archives_in(store)])

@@ -222,7 +222,7 @@ def test_a_restore_does_not_default_to_a_fork_that_nobody_chose(host, tmp_path, 
     assert (f"--cluster {first.name}-{'0' * 16}" in said) == bool(fork_index), said
     assert ("no base backup" in said) != bool(fork_index)
     assert "no base backup" in restore(host, *port, "--cluster", later.name).output
-    choose(later)
+    choose(later, [first])
     assert "no base backup" in restore(host, *port).output
 
 
@@ -261,16 +261,39 @@ def test_a_restore_stops_before_a_gap_only_on_request(host, tmp_path):
     assert f"restored revision {words[-1]} " in zetcd(*words).output
 
 
-def test_a_restore_defaults_to_a_replaced_cluster_that_was_chosen(host, tmp_path):
+@pytest.mark.parametrize("new_ms", [2000, 2**42], ids=["in the past", "ahead of the clock"])
+def test_a_restore_defaults_to_a_replaced_cluster_that_was_chosen(host, tmp_path, new_ms):
     (secret, config), store = state(host), DirectoryStore(tmp_path / "archive")
     old, new = StoredArchive(store, secret.cluster_id), StoredArchive(store, 3)
-    for folder, wall_ms in ((old, 1000), (new, 2000)):
+    for folder, wall_ms in ((old, 1000), (new, new_ms)):
         seen = Timestamp(0, wall_ms, 5, 5)
         folder.put_segment([LogEntry(EntryType.NORMAL, 1, 5)], DIGEST_AT_START, (seen,))
     port = ("--port", member_address_of(config).port)
     assert "multiple clusters" in restore(host, *port).output
-    choose(old)
+    zetcd("backup", "choose", tmp_path / "archive", old.name)
     assert f"Only cluster {old.name} was searched" in restore(host, *port).output
+
+
+@pytest.mark.parametrize("other", ["cluster", "history"])
+def test_a_restore_does_not_pass_over_a_folder_whose_last_segment_is_damaged(host, tmp_path, other):
+    (secret, config), store = state(host), DirectoryStore(tmp_path / "archive")
+    old = new = StoredArchive(store, secret.cluster_id)
+    if other == "cluster":
+        old = StoredArchive(store, 3)
+    else:
+        new = old.of_history("b" * 16)
+        old.records.claim(HistoryRecord("a" * 16, 1))
+        new.records.claim(HistoryRecord("b" * 16, 2))
+    for folder, wall_ms in ((old, 1000), (new, 2000)):
+        seen = Timestamp(0, wall_ms, 5, 5)
+        folder.put_segment([LogEntry(EntryType.NORMAL, 1, 5)], DIGEST_AT_START, (seen,))
+    port = ("--port", member_address_of(config).port)
+    assert "select one with --cluster" not in restore(host, *port).output
+    (segment,) = tmp_path.glob(f"archive/{old.name}/log/*")
+    segment.write_bytes(segment.read_bytes()[:10])
+    assert "select one with --cluster" in restore(host, *port).output
+    zetcd("backup", "choose", tmp_path / "archive", new.name)
+    assert "select one with --cluster" not in restore(host, *port).output
 
 
 def test_recover_finds_the_expired_certificate_of_a_stopped_member(host, monkeypatch):

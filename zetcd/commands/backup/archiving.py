@@ -238,7 +238,7 @@ def choose_command(url: str, cluster: str, *, may_ask_metadata: bool) -> None:
             names = ", ".join(each.name for each in found)
             raise InvalidArgument(f"CLUSTER must be one of {names}, not {cluster!r}")
         name, archive = found[0]
-        choose(archive)
+        choose(archive, (each.archive for each in there))
     if all(each.archive.cluster_id == archive.cluster_id for each in there):
         click.echo(f"Restores will now use {name} by default.")
     else:
