@@ -11,7 +11,7 @@ from collections.abc import Callable, Sequence
 from contextlib import suppress
 from typing import NamedTuple
 
-from zetcd.backup.lines import has_forked, last_change
+from zetcd.backup.lines import LastChange, has_forked, last_change
 from zetcd.backup.listing import list_ranges, ranges_text
 from zetcd.backup.repository import ArchiveKeys, StoredArchive
 from zetcd.backup.stores.object_store import ObjectStore
@@ -93,13 +93,10 @@ def newest_history(
         )
     if older:
         _check_undisputed(found, url)
-        *ends, end = (last_change(each.archive) for each in found)
+        *ends, end = last_changes(found).values()
         line = newest.archive.lineage()
-        if line.is_chosen:
-            is_doubtful = any(each.wall_ms > max(end.wall_ms, line.rank) for each in ends)
-        else:
-            is_doubtful = any(each.may_follow(end) for each in ends)
-        if end.exists and is_doubtful:
+        since_ms = max(end.wall_ms, line.rank if line.is_chosen else 0)
+        if end.exists and any(each.may_follow(since_ms) for each in ends):
             raise NotArchived(
                 f"{url} contains multiple histories for this cluster, and the newest history may not be the most "
                 f"recently updated: select one with --cluster{_overview(found)}"
@@ -110,6 +107,20 @@ def newest_history(
         )
     newest.archive.note = note
     return newest.archive
+
+
+def last_changes(there: Sequence[NamedArchive]) -> dict[StoredArchive, LastChange]:
+    """Return each folder's last change. A later choice of another folder settles any doubt about its time."""
+    lines = {each.archive: each.archive.lineage() for each in there}
+    changes = {}
+    for folder in lines:
+        change = last_change(folder)
+        choices = (
+            line.rank for each, line in lines.items() if line.is_chosen and each is not folder
+        )
+        is_settled = any(rank >= change.wall_ms for rank in choices)
+        changes[folder] = change._replace(is_uncertain=False) if is_settled else change
+    return changes
 
 
 def standing_choice(there: Sequence[NamedArchive]) -> StoredArchive | None:

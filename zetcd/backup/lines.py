@@ -9,6 +9,7 @@ from __future__ import annotations
 
 import time
 from collections.abc import Iterable
+from contextlib import suppress
 from enum import Enum, auto
 from typing import NamedTuple
 
@@ -148,9 +149,9 @@ class LastChange(NamedTuple):
         """Whether the folder holds any change."""
         return self.is_uncertain or self.wall_ms > 0
 
-    def may_follow(self, other: LastChange) -> bool:
-        """Return whether this change could be later than ``other``."""
-        return self.is_uncertain or self.wall_ms > other.wall_ms
+    def may_follow(self, wall_ms: int) -> bool:
+        """Return whether this change could be later than the given time."""
+        return self.is_uncertain or self.wall_ms > wall_ms
 
 
 def last_change(folder: StoredArchive) -> LastChange:
@@ -172,7 +173,10 @@ def choose(folder: StoredArchive, folders: Iterable[StoredArchive]) -> None:
     """Make a folder the current one among all ``folders`` of an archive, resolving any dispute between clones."""
     # A restore does not trust the choice if another folder was modified or chosen later. The other folders' timestamps
     # may be ahead of our clock, so take them into account.
-    others = [each for each in folders if each.name != folder.name]
-    lines = [*folder.lineages(), *(each.lineage() for each in others)]
-    ends = [time.time_ns() // 1_000_000, *(last_change(each).wall_ms for each in others)]
+    lines, ends = folder.lineages(), [time.time_ns() // 1_000_000]
+    for other in (each for each in folders if each.name != folder.name):
+        # The credentials may cover only one cluster's folders.
+        with suppress(PermissionError):
+            lines = [*lines, other.lineage()]
+            ends.append(last_change(other).wall_ms)
     folder.put_claim(chosen_name(next_rank(lines, max(ends))))

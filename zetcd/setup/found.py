@@ -306,15 +306,18 @@ def _latest(there: list[catalog.NamedArchive], deposits: list[recovery.ArchivedS
     The default is the chosen or else the most recently restored cluster, provided that no other cluster may have a
     newer change. If there is no default, return an empty string so that the user has to choose.
     """
-    changes = {each.cluster_id: last_change(each) for _, each in there}
+    changes = {folder.cluster_id: each for folder, each in catalog.last_changes(there).items()}
     stored = {cluster_id: each for cluster_id, each in changes.items() if each.exists}
     known = [each.cluster_id for each in deposits if each.cluster_id in stored]
     if (chosen := catalog.standing_choice(there)) and chosen.cluster_id in known:
+        print_line(
+            f"Cluster {chosen.name} was chosen with zetcd backup choose; use --cluster to select another"
+        )
         return f"{chosen.cluster_id:x}"
     if not known:
         return ""
-    own = stored.pop(known[-1])
-    return "" if any(each.may_follow(own) for each in stored.values()) else f"{known[-1]:x}"
+    own_ms = stored.pop(known[-1]).wall_ms
+    return "" if any(each.may_follow(own_ms) for each in stored.values()) else f"{known[-1]:x}"
 
 
 def _require_stopped(access: ArchiveAccess, order: RestoreOptions) -> None:

@@ -98,6 +98,27 @@ def test_a_choice_stands_until_another_cluster_changes(store, old):
     assert standing_choice(archives_in(store)) is None
 
 
+def test_a_choice_needs_no_access_to_other_clusters(store, old):
+    new = begin(store, 3, 1000)
+    write(new, 1, 1010)
+    store.denied = new.name
+    choose(old, [old, new])
+    assert old.lineage().is_chosen
+
+
+def test_a_choice_settles_the_doubt_about_a_damaged_history_for_good(store, old, tmp_path):
+    second = begin(store, 7, 1000, "a" * 16)
+    write(second, 3, 1010)
+    max(tmp_path.glob(f"bucket/{old.name}/log/*")).write_bytes(b"damaged")
+    with pytest.raises(NotArchived, match="--cluster"):
+        newest_history(archives_in(store), "url", print)
+    choose(second, [old])
+    later = int(time.time()) + 60
+    third = begin(store, 7, later, "b" * 16)
+    write(third, 4, later)
+    assert newest_history(archives_in(store), "url", print).name == third.name
+
+
 def test_a_base_backup_of_another_cluster_ends_a_choice(store, old):
     choose(old, [each for _, each in archives_in(store)])
     write_base(store, begin(store, 3, 1000), 5, int(time.time()) + 60)

@@ -271,7 +271,9 @@ def test_a_restore_defaults_to_a_replaced_cluster_that_was_chosen(host, tmp_path
     port = ("--port", member_address_of(config).port)
     assert "multiple clusters" in restore(host, *port).output
     zetcd("backup", "choose", tmp_path / "archive", old.name)
-    assert f"Only cluster {old.name} was searched" in restore(host, *port).output
+    said = restore(host, *port).output
+    assert f"Cluster {old.name} was chosen" in said
+    assert f"Only cluster {old.name} was searched" in said
 
 
 @pytest.mark.parametrize("other", ["cluster", "history"])
