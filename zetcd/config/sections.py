@@ -206,7 +206,7 @@ class GatewayConfig:
     #: Maximum number of watches per native session or etcd API stream. Note that etcd's Go client uses a single stream
     #: for all of its watches.
     session_watches_max: int = setting(500_000, "watches", low=1, high=100_000_000, shared=True)
-    #: Maximum number of watches per gateway, across all sessions. Each watch uses about 1.5 kB of memory.
+    #: Maximum number of watches per gateway, across all sessions. Each watch uses about 3 kB of memory.
     watches_max: int = setting(1_000_000, "watches", low=1, high=100_000_000, shared=True)
     #: Maximum size of a frame received from a client. It must be large enough to hold the largest request allowed by
     #: ``max-request-bytes``.
