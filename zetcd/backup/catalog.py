@@ -110,7 +110,7 @@ def newest_history(
 
 
 def last_changes(there: Sequence[NamedArchive]) -> dict[StoredArchive, LastChange]:
-    """Return each folder's last change. A later choice of another folder settles any doubt about its time."""
+    """Return each folder's last change. A change is no longer uncertain if another folder was chosen later."""
     lines = {each.archive: each.archive.lineage() for each in there}
     changes = {}
     for folder in lines:

@@ -306,6 +306,7 @@ def _latest(there: list[catalog.NamedArchive], deposits: list[recovery.ArchivedS
     The default is the chosen or else the most recently restored cluster, provided that no other cluster may have a
     newer change. If there is no default, return an empty string so that the user has to choose.
     """
+    # A cluster's newest history comes last, and so replaces its older ones.
     changes = {folder.cluster_id: each for folder, each in catalog.last_changes(there).items()}
     stored = {cluster_id: each for cluster_id, each in changes.items() if each.exists}
     known = [each.cluster_id for each in deposits if each.cluster_id in stored]
