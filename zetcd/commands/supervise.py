@@ -69,6 +69,8 @@ from zetcd.supervision.identity import resolve_identity
 from zetcd.supervisor import Supervisor, actor_addresses
 from zetcd.telemetry import etcd_lines
 from zetcd.telemetry import log as telemetry
+lazy from zetcd.offline.check.member_lock import MemberPaths
+lazy from zetcd.offline.overwritten import roll_back_to_copy
 
 #: The number of file descriptors that an actor needs on top of its client connections, including a safety margin.
 _DESCRIPTORS_SPARE: Final = 200
@@ -242,9 +244,6 @@ def _supervise(
     refuse_mixed_directories(_parts(config))
     prepare_directory(Path(config.wal_dir), "wal-dir")
     if is_overwritten(_parts(config)):
-        from zetcd.offline.check.member_lock import MemberPaths  # noqa: PLC0415 - rarely needed
-        from zetcd.offline.overwritten import roll_back_to_copy  # noqa: PLC0415
-
         roll_back_to_copy(MemberPaths.of_config(config))
     spare = fallback_runtime_dir(config)
     clear_fallback_sockets(spare)

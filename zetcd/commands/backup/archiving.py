@@ -9,9 +9,10 @@ import time
 from dataclasses import replace
 from functools import cache, partial
 from pathlib import Path
-from typing import TYPE_CHECKING, Any, Final
+from typing import Any, Final
 
 import click
+lazy import structlog
 
 from zetcd.commands.backup.options import (
     CLUSTER,
@@ -41,12 +42,24 @@ from zetcd.commands.backup.options import (
     with_archive_options,
 )
 from zetcd.errors import InvalidArgument, NotArchived
-
-if TYPE_CHECKING:
-    from zetcd.backup.repository import StoredArchive
-    from zetcd.backup.run import RunOptions
-    from zetcd.backup.stores.object_store import ObjectStore
-    from zetcd.config import Config
+lazy from zetcd.backup import mark
+lazy from zetcd.backup.base_backup import current_recipients, write_base
+lazy from zetcd.backup.catalog import archives_in, select_archives
+lazy from zetcd.backup.end import end_archiving
+lazy from zetcd.backup.lines import choose
+lazy from zetcd.backup.points import find
+lazy from zetcd.backup.prune import prune
+lazy from zetcd.backup.recoverable import mounted_archive, why_unrestorable
+lazy from zetcd.backup.repository import StoredArchive
+lazy from zetcd.backup.run import RunOptions, archive_once, follow, lacks_leader
+lazy from zetcd.backup.stores.age_keys import Identities, write_identity
+lazy from zetcd.backup.stores.object_store import ObjectStore
+lazy from zetcd.backup.stores.opening import destination_of
+lazy from zetcd.common.go_text import size_text
+lazy from zetcd.config import Config, config_from_table, load_config
+lazy from zetcd.config.installation import archive_target, setup_directory
+lazy from zetcd.core.archive.named_points import object_of
+lazy from zetcd.telemetry import log as telemetry
 
 _PATH: Final = click.Path(path_type=Path, file_okay=False)
 _DATA_DIR: Final = click.option(
@@ -118,9 +131,6 @@ def run_command(**given: Any) -> None:  # noqa: ANN401 - click has checked each 
     CONFIG_FILE, or use --data-dir if the member is configured with etcd flags or an etcd YAML file. The member does not
     have to be running. Archiving continues until the command receives SIGTERM or SIGINT.
     """
-    from zetcd.backup.run import RunOptions, archive_once, follow, lacks_leader  # noqa: PLC0415
-    from zetcd.telemetry import log as telemetry  # noqa: PLC0415
-
     with exit_on_error():
         config = _member(given["config_file"], given["data_dir"], given["wal_dir"])
         options = RunOptions(
@@ -164,10 +174,6 @@ def _destination(
     config: Config, source: ArchiveSource, recipients: tuple[str, ...], options: RunOptions
 ) -> tuple[ObjectStore, RunOptions]:
     """Open the archive. If ``init`` or ``join`` set the member up, also guard what the recovery file needs."""
-    from zetcd.backup.recoverable import mounted_archive, why_unrestorable  # noqa: PLC0415
-    from zetcd.backup.stores.opening import destination_of  # noqa: PLC0415
-    from zetcd.config.installation import archive_target, setup_directory  # noqa: PLC0415
-
     directory = setup_directory(config)
     store = mounted_archive(
         source.url, archive_target(directory, _warn_of_target) if directory else None
@@ -189,8 +195,6 @@ def _destination(
 @cache
 def _warn_of_target(error: str) -> None:
     """Log each reason once, although the file is read for every check."""
-    import structlog  # noqa: PLC0415
-
     structlog.get_logger().warning(
         "the archive's location and key are not checked",
         error=error,
@@ -208,8 +212,6 @@ def end_command(config_file: Path | None, data_dir: Path | None, wal_dir: Path |
     Stop all archivers, and then run this command on the host of each member that was being archived. If those hosts no
     longer exist, run the command on the host of any running member.
     """
-    from zetcd.backup.end import end_archiving  # noqa: PLC0415
-
     with exit_on_error():
         end_archiving(_member(config_file, data_dir, wal_dir))
     click.echo(
@@ -228,9 +230,6 @@ def choose_command(url: str, cluster: str, *, may_ask_metadata: bool) -> None:
     CLUSTER is the name that zetcd backup list shows for the original cluster or one of its clones. Before you choose
     one, stop the archivers for all the others. This command does not delete anything.
     """
-    from zetcd.backup.catalog import archives_in, select_archives  # noqa: PLC0415
-    from zetcd.backup.lines import choose  # noqa: PLC0415
-
     with exit_on_error():
         there = archives_in(ArchiveSource(url, cluster, may_ask_metadata=may_ask_metadata).store())
         found = select_archives(there, url, cluster)
@@ -249,8 +248,6 @@ def choose_command(url: str, cluster: str, *, may_ask_metadata: bool) -> None:
 
 
 def _member(config_file: Path | None, data_dir: Path | None, wal_dir: Path | None) -> Config:
-    from zetcd.config import config_from_table, load_config  # noqa: PLC0415
-
     if (config_file is None) == (data_dir is None) or (wal_dir and not data_dir):
         raise InvalidArgument("specify the member with either CONFIG_FILE or --data-dir DIRECTORY")
     if config_file is None:
@@ -270,8 +267,6 @@ def key_command(file: Path) -> None:
     The secret key is written to FILE, and the public key is printed.
     """
     with exit_on_error(), require_age():
-        from zetcd.backup.stores.age_keys import write_identity  # noqa: PLC0415
-
         click.echo(write_identity(file))
 
 
@@ -290,15 +285,9 @@ def now_command(
     access to a member. The new base backup is used when you restore to any later point, so zetcd backup prune can
     remove older files. To write base backups on a schedule, use zetcd backup run --base-every.
     """
-    from zetcd.backup.base_backup import current_recipients, write_base  # noqa: PLC0415
-    from zetcd.backup.points import find  # noqa: PLC0415
-    from zetcd.common.go_text import size_text  # noqa: PLC0415
-
     archive = source.archive()
     known = current_recipients(archive)
     if not known and source.identity is not None:
-        from zetcd.backup.stores.age_keys import Identities  # noqa: PLC0415
-
         known = Identities(source.identity).recipients
     keys = source.keys((*known, *recipients))
     archive.keys = keys._replace(disk_key_file=archive.keys.disk_key_file)
@@ -338,9 +327,6 @@ def mark_command(
 
     The mark covers every write made before this command was run. To restore to the mark, pass NAME to --to-mark.
     """
-    from zetcd.backup import mark  # noqa: PLC0415
-    from zetcd.core.archive.named_points import object_of  # noqa: PLC0415
-
     with exit_on_error():
         object_of(name)
         until, index = time.monotonic() + duration_of(wait, "--wait"), 0
@@ -390,9 +376,6 @@ def prune_command(
     The command exits with code 4 if the latest trial restore failed, or if one of the base backups to be retained is
     damaged. In either case, none of the affected cluster's files are removed.
     """
-    from zetcd.backup.prune import prune  # noqa: PLC0415
-    from zetcd.common.go_text import size_text  # noqa: PLC0415
-
     retention = retention_of(keep, keep_daily, keep_weekly)
     assert retention is not None
 

@@ -6,9 +6,10 @@ import sys
 import time
 from contextlib import redirect_stdout, suppress
 from pathlib import Path
-from typing import TYPE_CHECKING, Final
+from typing import Final
 
 import click
+lazy import msgspec
 
 from zetcd.commands.backup.options import (
     METADATA,
@@ -25,11 +26,15 @@ from zetcd.commands.backup.options import (
 )
 from zetcd.commands.json_option import json_option
 from zetcd.errors import CorruptArchive, MissingEncryptionKey, NotArchived
-
-if TYPE_CHECKING:
-    from zetcd.backup.prove import LiveCluster, Proof
-    from zetcd.backup.replay import Progress
-    from zetcd.backup.repository import StoredArchive
+lazy from zetcd.backup.catalog import archives_in
+lazy from zetcd.backup.listing import list_archive, text_of
+lazy from zetcd.backup.mark import current_position
+lazy from zetcd.backup.prove import LiveCluster, Proof, proof_recorder, prove, write_metrics
+lazy from zetcd.backup.replay import Progress
+lazy from zetcd.backup.repository import StoredArchive
+lazy from zetcd.backup.stores.directory import DirectoryStore
+lazy from zetcd.backup.stores.opening import destination_of
+lazy from zetcd.backup.verify import gaps_between, verify
 
 #: The timeout for the hash request, which can take a long time on a large store.
 _HASH_SECONDS: Final = 600.0
@@ -53,12 +58,6 @@ def list_command(url: str, *, is_json: bool, write_check: bool, may_ask_metadata
     The output shows what can be restored from each archive and which decryption keys are required. Any damage that
     the command notices is listed too, but does not change the exit code. To check an archive, use zetcd backup verify.
     """
-    import msgspec  # noqa: PLC0415
-
-    from zetcd.backup.catalog import archives_in  # noqa: PLC0415
-    from zetcd.backup.listing import list_archive, text_of  # noqa: PLC0415
-    from zetcd.backup.stores.directory import DirectoryStore  # noqa: PLC0415
-
     with exit_on_error():
         store = ArchiveSource(url, may_ask_metadata=may_ask_metadata).store()
         if write_check and not isinstance(store, DirectoryStore):
@@ -85,7 +84,6 @@ def verify_command(source: ArchiveSource, scratch: Path | None) -> None:
     This command does not check that the archive is up to date; use zetcd backup prove for that. If a file is damaged,
     the error message identifies it and the exit code is 4.
     """
-    from zetcd.backup.verify import gaps_between, verify  # noqa: PLC0415
 
     def verify_one(prefix: str, archive: StoredArchive) -> None:
         with show_progress() as progress:
@@ -133,9 +131,6 @@ def prove_command(
     If --identity is the recovery file from zetcd init, only the disk keys that are stored in the archive are used,
     because a restore would have no others.
     """
-    from zetcd.backup.mark import current_position  # noqa: PLC0415
-    from zetcd.backup.prove import LiveCluster, proof_recorder, write_metrics  # noqa: PLC0415
-
     timeout = duration_of(wait, "--wait")
     with running_cluster() as client:
         revision, _ = current_position(client)
@@ -161,9 +156,6 @@ def _prove_as_restore(
     progress: Progress,
 ) -> Proof:
     """Run a trial restore. With a recovery file, use nothing that ``zetcd init --restore`` would lack."""
-    from zetcd.backup.prove import prove  # noqa: PLC0415
-    from zetcd.backup.stores.opening import destination_of  # noqa: PLC0415
-
     url = source.use_archived_keys(archive)
     if not url:
         return prove(archive, live, scratch, progress)

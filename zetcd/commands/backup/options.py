@@ -11,9 +11,10 @@ from collections.abc import Callable, Iterator
 from contextlib import contextmanager, suppress
 from functools import wraps
 from pathlib import Path
-from typing import TYPE_CHECKING, Final, NamedTuple
+from typing import Final, NamedTuple
 
 import click
+lazy from rich.console import Console
 
 from zetcd.commands.flag_commands import FlagCommand
 from zetcd.common.extras import install_command
@@ -27,16 +28,29 @@ from zetcd.errors import (
     cause_of,
     exit_code_of,
 )
-
-if TYPE_CHECKING:
-    from zetcd.backup.catalog import NamedArchive
-    from zetcd.backup.inspect import KeyRange
-    from zetcd.backup.points import RestorePoint, RestoreTarget
-    from zetcd.backup.repository import ArchiveKeys, StoredArchive
-    from zetcd.backup.stores.object_store import ObjectStore
-    from zetcd.client import Client
-    from zetcd.common.scalars import Index, Revision
-    from zetcd.core.archive.retention import Retention
+lazy from zetcd.backup.catalog import (
+    NamedArchive,
+    archive_of,
+    archives_in,
+    newest_history,
+    select_archives,
+)
+lazy from zetcd.backup.inspect import KeyRange
+lazy from zetcd.backup.points import RestorePoint, RestoreTarget
+lazy from zetcd.backup.repository import ArchiveKeys, StoredArchive
+lazy from zetcd.backup.stores.age_keys import Identities, encryptor_for
+lazy from zetcd.backup.stores.object_store import ObjectStore
+lazy from zetcd.backup.stores.opening import open_store
+lazy from zetcd.backup.typed_times import parse_user_duration, parse_user_time
+lazy from zetcd.client import Client
+lazy from zetcd.client.requests import prefix_end
+lazy from zetcd.commands.zetcdctl.cli import Cli, global_options
+lazy from zetcd.commands.zetcdutl.new_member import running_command
+lazy from zetcd.common.keys.encryption import KEY_FILE_VARIABLE
+lazy from zetcd.common.scalars import Index, Revision
+lazy from zetcd.core.archive.retention import Retention
+lazy from zetcd.core.archive.times import exact_time_text
+lazy from zetcd.setup.archived_keys import disk_key_file, recovery_url
 
 _PROGRESS_SECONDS: Final = 15.0
 
@@ -116,8 +130,6 @@ class ArchiveSource(NamedTuple):
 
     def store(self, field: str = "URL") -> ObjectStore:
         """Open the object store. Error messages refer to the URL argument as ``field``."""
-        from zetcd.backup.stores.opening import open_store  # noqa: PLC0415
-
         return open_store(
             self.url,
             field,
@@ -127,29 +139,22 @@ class ArchiveSource(NamedTuple):
 
     def keys(self, recipients: tuple[str, ...] = ()) -> ArchiveKeys:
         """Return the keys used to decrypt the archive and to encrypt data for ``recipients``."""
-        from zetcd.backup.repository import ArchiveKeys  # noqa: PLC0415
-
         keys = ArchiveKeys(disk_key_file=str(self.disk_key_file or ""))
         if not recipients and self.identity is None:
             return keys
         with require_age():
-            from zetcd.backup.stores.age_keys import Identities, encryptor_for  # noqa: PLC0415
-        return keys._replace(
-            seal=encryptor_for(recipients) if recipients else None,
-            recipients=tuple(sorted(set(recipients))),
-            unseal=None if self.identity is None else Identities(self.identity).unseal,
-        )
+            return keys._replace(
+                seal=encryptor_for(recipients) if recipients else None,
+                recipients=tuple(sorted(set(recipients))),
+                unseal=None if self.identity is None else Identities(self.identity).unseal,
+            )
 
     def archive(self) -> StoredArchive:
         """Open the archive selected by the command-line options."""
-        from zetcd.backup.catalog import newest_history  # noqa: PLC0415
-
         return newest_history(self.archives(), self.url, print_note)
 
     def archives(self) -> list[NamedArchive]:
         """Open all archives, or only those that match ``--cluster``."""
-        from zetcd.backup.catalog import archives_in, select_archives  # noqa: PLC0415
-
         found = select_archives(archives_in(self.store(), self.keys()), self.url, self.cluster)
         for each in found:
             self._complete_keys(each.archive)
@@ -157,8 +162,6 @@ class ArchiveSource(NamedTuple):
 
     def _complete_keys(self, archive: StoredArchive) -> None:
         """Use the archived disk keys if no key file was specified. A key that is still missing is reported on use."""
-        from zetcd.common.keys.encryption import KEY_FILE_VARIABLE  # noqa: PLC0415
-
         if not (self.disk_key_file or os.environ.get(KEY_FILE_VARIABLE)):
             with suppress(NotArchived, CorruptArchive):
                 self.use_archived_keys(archive)
@@ -170,8 +173,6 @@ class ArchiveSource(NamedTuple):
         """
         if self.identity is None:
             return ""
-        from zetcd.setup.archived_keys import disk_key_file, recovery_url  # noqa: PLC0415
-
         if url := recovery_url(self.identity):
             file = disk_key_file(self.store(), archive.cluster_id, self.identity)
             archive.keys = archive.keys._replace(disk_key_file=file)
@@ -179,8 +180,6 @@ class ArchiveSource(NamedTuple):
 
     def archive_of(self, client: Client) -> StoredArchive:
         """Open the archive for the running cluster's current history, unless ``--cluster`` selects another one."""
-        from zetcd.backup.catalog import archive_of  # noqa: PLC0415
-
         if self.cluster:
             return self.archive()
         archive = archive_of(client, self.store(), self.url, self.keys())
@@ -232,15 +231,11 @@ def for_each(archives: list[NamedArchive], work: Callable[[str, StoredArchive], 
 
 def duration_of(text: str | None, field: str) -> float:
     """Convert a duration option to seconds, or return 0 if the option was omitted."""
-    from zetcd.backup.typed_times import parse_user_duration  # noqa: PLC0415
-
     return 0.0 if text is None else parse_user_duration(text, field)
 
 
 def retention_of(keep: str | None, daily: int, weekly: int) -> Retention | None:
     """Parse ``--keep``, ``--keep-daily`` and ``--keep-weekly``. Return None if pruning is disabled."""
-    from zetcd.core.archive.retention import Retention  # noqa: PLC0415
-
     if keep is None and (daily or weekly):
         raise InvalidArgument(
             "--keep-daily and --keep-weekly require --keep, for example --keep 7d"
@@ -287,8 +282,6 @@ _CONNECTION: Final = (
 
 def _connection_options() -> list[click.Parameter]:
     """Return zetcdctl's connection flags."""
-    from zetcd.commands.zetcdctl.cli import global_options  # noqa: PLC0415
-
     names = {f"--{each}" for each in _CONNECTION}
     return [each for each in global_options(with_environment=True) if names & set(each.opts)]
 
@@ -296,8 +289,6 @@ def _connection_options() -> list[click.Parameter]:
 @contextmanager
 def running_cluster() -> Iterator[Client]:
     """Connect to the cluster specified by the connection flags."""
-    from zetcd.commands.zetcdctl.cli import Cli  # noqa: PLC0415
-
     cli = click.get_current_context().find_root().obj or Cli()
     cli.read_variables(_CONNECTION)
     try:
@@ -347,9 +338,6 @@ PREFIX: Final = click.option("--prefix", is_flag=True, help="Select all keys tha
 
 def selected_keys(key: str, *, is_prefix: bool) -> KeyRange:
     """Return the key range selected by a key or prefix argument."""
-    from zetcd.backup.inspect import KeyRange  # noqa: PLC0415
-    from zetcd.client.requests import prefix_end  # noqa: PLC0415
-
     start = os.fsencode(key)
     if not start:
         return KeyRange(b"\0", b"\0")
@@ -360,10 +348,6 @@ def target_of(
     end: str, points: dict[str, int | str | None], archive: StoredArchive
 ) -> RestoreTarget:
     """Return the restore target specified by the ``--from-…`` or ``--to-…`` options."""
-    from zetcd.backup.points import RestoreTarget  # noqa: PLC0415
-    from zetcd.backup.typed_times import parse_user_time  # noqa: PLC0415
-    from zetcd.commands.zetcdutl.new_member import running_command  # noqa: PLC0415
-
     given = {
         each: points[each]
         for each in (f"{end}_revision", f"{end}_time", f"{end}_mark")
@@ -397,8 +381,6 @@ def require_age() -> Iterator[None]:
 
 def report_point(target: RestoreTarget, point: RestorePoint, revision: Revision) -> None:
     """Print the time and revision that ``--to-time`` resolved to, and any caveat about the restore point."""
-    from zetcd.core.archive.times import exact_time_text  # noqa: PLC0415
-
     if target.wall_ms is not None:
         print_note(
             f"--to-time {exact_time_text(target.wall_ms)} corresponds to revision {revision}"
@@ -425,7 +407,5 @@ def show_progress() -> Iterator[Callable[[Index], None]]:
     if not sys.stderr.isatty():
         yield logged_progress()
         return
-    from rich.console import Console  # noqa: PLC0415
-
     with Console(stderr=True).status("reading the archive") as shown:
         yield lambda index: shown.update(f"entry {index}" if index else "base backup")

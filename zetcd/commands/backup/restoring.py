@@ -6,9 +6,10 @@ from collections.abc import Iterable, Iterator
 from contextlib import ExitStack, closing, contextmanager
 from dataclasses import replace
 from pathlib import Path
-from typing import TYPE_CHECKING, Final
+from typing import Final
 
 import click
+lazy import msgspec
 
 from zetcd.commands.backup.options import (
     DIRECTORY,
@@ -39,13 +40,20 @@ from zetcd.commands.zetcdutl.new_member import (
     start_instructions,
 )
 from zetcd.errors import InvalidArgument
-
-if TYPE_CHECKING:
-    from zetcd.backup.inspect import KeyRange
-    from zetcd.backup.repository import StoredArchive
-    from zetcd.backup.revert import RevertResult
-    from zetcd.common.revisions import Recovery
-    from zetcd.messages.kv import KeyValue
+lazy from zetcd.backup import catalog
+lazy from zetcd.backup.catalog import exact_name
+lazy from zetcd.backup.export import export
+lazy from zetcd.backup.inspect import KeyRange, changes, keys_at
+lazy from zetcd.backup.points import RestoreTarget, find
+lazy from zetcd.backup.replay import disk_keys
+lazy from zetcd.backup.repository import StoredArchive
+lazy from zetcd.backup.restore import restore
+lazy from zetcd.backup.revert import TXN_OPS, RevertOptions, RevertResult, revert
+lazy from zetcd.common.go_text import quote, size_text
+lazy from zetcd.common.keys.encryption import EXPORT_NOTE
+lazy from zetcd.common.revisions import Recovery
+lazy from zetcd.core.archive.times import time_text
+lazy from zetcd.messages.kv import KeyValue
 
 #: The values of the ``--to-…`` and ``--from-…`` options.
 _Points = dict[str, int | str | None]
@@ -77,9 +85,6 @@ def log_command(
     Timestamps indicate when the archiver detected each change, which is usually within a second of the write.
     Without --from-time or --from-revision, the command replays the entire archive.
     """
-    from zetcd.backup.inspect import changes  # noqa: PLC0415
-    from zetcd.common.go_text import quote  # noqa: PLC0415
-
     archive, keys = source.archive(), selected_keys(wanted, is_prefix=prefix)
     since, until = (target_of(end, points, archive) for end in ("from", "to"))
     # Changes are printed during the replay, so a live status line would garble them.
@@ -134,9 +139,6 @@ def get_command(
 def _keys_at(
     source: ArchiveSource, points: _Points, keys: KeyRange, scratch: Path | None
 ) -> Iterator[Iterator[KeyValue]]:
-    from zetcd.backup.inspect import keys_at  # noqa: PLC0415
-    from zetcd.backup.points import find  # noqa: PLC0415
-
     archive = source.archive()
     target = target_of("to", points, archive)
     point = find(archive, target)
@@ -149,9 +151,6 @@ def _keys_at(
 
 def _print_txn(found: Iterable[KeyValue]) -> None:
     """Print an unconditional transaction whose success branch puts the keys and whose failure branch is empty."""
-    from zetcd.backup.revert import TXN_OPS  # noqa: PLC0415
-    from zetcd.common.go_text import quote  # noqa: PLC0415
-
     count = 0
     click.echo()
     for each in found:
@@ -172,8 +171,6 @@ def _print_txn(found: Iterable[KeyValue]) -> None:
 
 def _json(kv: KeyValue, **more: object) -> str:
     """Format a key's fields as JSON, with bytes encoded as base64."""
-    import msgspec  # noqa: PLC0415
-
     fields = {name: getattr(kv, name) for name in kv.__struct_fields__}
     return msgspec.json.encode(fields | more).decode()
 
@@ -222,9 +219,6 @@ def revert_command(  # noqa: PLR0913 - one for each option
     The key is restored to the value that it had at the given revision or time. Keys that currently exist are left
     unchanged unless you pass --overwrite. Nothing else in the cluster is modified.
     """
-    from zetcd.backup.revert import RevertOptions, revert  # noqa: PLC0415
-    from zetcd.common.go_text import quote  # noqa: PLC0415
-
     if is_all and wanted:
         raise InvalidArgument("KEY and --all cannot be used together")
     # Reject an empty key, so that an unset shell variable cannot cause the whole store to be overwritten.
@@ -286,12 +280,6 @@ def export_command(
 
     The snapshot can be restored with either zetcdutl or etcdutl.
     """
-    from zetcd.backup.export import export  # noqa: PLC0415
-    from zetcd.backup.points import find  # noqa: PLC0415
-    from zetcd.backup.replay import disk_keys  # noqa: PLC0415
-    from zetcd.common.go_text import size_text  # noqa: PLC0415
-    from zetcd.common.keys.encryption import EXPORT_NOTE  # noqa: PLC0415
-
     archive = source.archive()
     target = target_of("to", points, archive)
     point = find(archive, target)
@@ -348,11 +336,6 @@ def restore_command(
     directory belongs to a new cluster, so run this command once for each member of that cluster. The first run prints
     the restore point to use for the remaining members.
     """
-    from zetcd.backup.catalog import exact_name  # noqa: PLC0415
-    from zetcd.backup.points import RestoreTarget, find  # noqa: PLC0415
-    from zetcd.backup.restore import restore  # noqa: PLC0415
-    from zetcd.core.archive.times import time_text  # noqa: PLC0415
-
     recovery, is_above = recovery_of(member), bool(member.pop("above_archive"))
     if is_above and recovery.is_move:
         raise InvalidArgument("--above-archive cannot be used with --bump-revision 0")
@@ -396,8 +379,6 @@ def _select_archive(
     source: ArchiveSource, recovery: Recovery, *, is_above: bool
 ) -> tuple[StoredArchive, Recovery]:
     """Return the selected archive, and a recovery that starts above every archived cluster if it should."""
-    from zetcd.backup import catalog  # noqa: PLC0415
-
     there = catalog.archives_in(source.store("--from"), source.keys())
     found = catalog.select_archives(there, source.url, source.cluster)
     archive = catalog.newest_history(found, source.url, print_note)

@@ -6,7 +6,6 @@ import re
 import sys
 from contextlib import suppress
 from pathlib import Path
-from typing import TYPE_CHECKING
 
 import click
 
@@ -18,11 +17,12 @@ from zetcd.common.revisions import Recovery
 from zetcd.config.urls import PEER_SCHEMES, parse_url
 from zetcd.errors import ExitCode, ZetcdError, cause_of
 from zetcd.messages.request_text import printable
-
-# The modules that read a member's files are imported lazily, because `zetcd --help` loads this module.
-if TYPE_CHECKING:
-    from zetcd.config import Config
-    from zetcd.offline.rejoin import RecoveryChoice
+lazy from zetcd.commands.recovery.plan import show_plan
+lazy from zetcd.config import Config
+lazy from zetcd.offline.check.member_lock import MemberPaths
+lazy from zetcd.offline.lone_member import force_single_member
+lazy from zetcd.offline.rejoin import RecoveryChoice, RecoveryTask, move_data_aside, task_of
+lazy from zetcd.setup.readdress import readdress
 
 
 def _hexadecimal(_context: click.Context, _option: click.Parameter, text: str | None) -> int | None:
@@ -122,9 +122,6 @@ def recover_command(  # noqa: PLR0913 - one for each option
     With --history, --survivor and --min-index, which the plan fills in, it prepares a stopped member. The survivor
     keeps its data. The other members move theirs aside, and get the survivor's when they start. Nothing is deleted.
     """
-    from zetcd.commands.recovery.plan import show_plan  # noqa: PLC0415
-    from zetcd.offline.rejoin import RecoveryChoice  # noqa: PLC0415
-
     try:
         if {history, survivor, min_index, bump_revision} == {None} and not (
             moved or accept_loss or yes or above_revision
@@ -146,10 +143,6 @@ def recover_command(  # noqa: PLR0913 - one for each option
 def _recover(
     config: Config, choice: RecoveryChoice, recovery: Recovery, *, is_confirmed: bool
 ) -> None:
-    from zetcd.offline.check.member_lock import MemberPaths  # noqa: PLC0415
-    from zetcd.offline.lone_member import force_single_member  # noqa: PLC0415
-    from zetcd.offline.rejoin import RecoveryTask, move_data_aside, task_of  # noqa: PLC0415
-
     paths = MemberPaths.of_config(config)
     with ProgressBars() as bars:
         task, end = task_of(config, choice, bars.record)
@@ -206,6 +199,4 @@ def readdress_command(addresses: tuple[str, ...], directory: Path | None) -> Non
     name or an IP address. For a member whose ports differ from this member's, specify its whole peer URL.
     """
     with on_host(directory) as host, host.locked():
-        from zetcd.setup.readdress import readdress  # noqa: PLC0415
-
         readdress(host, addresses)

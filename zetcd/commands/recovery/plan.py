@@ -36,6 +36,7 @@ from zetcd.offline.check.member_lock import DirectoryLocked
 from zetcd.offline.plan import Remedy, advise, end_of, propose, unexplained_folders
 from zetcd.offline.survey import LogAbsent
 from zetcd.setup.report import SetupError
+lazy from zetcd.setup import recovery, secret
 
 _COLUMNS: Final = ("COPY", "STATE", "LAST ENTRY", "TERM", "READ FROM", "REVISION")
 _FOLDER_COLUMNS: Final = ("COPY", "STATE", "LAST ENTRY", "READ FROM", "REVISION", "TIME")
@@ -175,8 +176,6 @@ def _open_archive(seen: Situation) -> ObjectStore:
         return open_store(seen.url, "--archive")
     if seen.setup is None:
         raise NotArchived("none is recorded for this member; if there is one, add --archive URL")
-    from zetcd.setup import recovery, secret  # noqa: PLC0415 - other machines may lack the backup extra
-
     access = secret.read_secret(seen.setup / "join.secret").archive
     seen.url = access.url
     return recovery.open_archive(access)

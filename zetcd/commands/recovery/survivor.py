@@ -11,7 +11,7 @@ import sys
 import time
 from collections.abc import Iterator, Sequence
 from pathlib import Path
-from typing import TYPE_CHECKING, Final
+from typing import Final
 
 import click
 import msgspec
@@ -24,11 +24,25 @@ from zetcd.config.installation import setup_directory
 from zetcd.config.loading import read_text
 from zetcd.errors import ExitCode, InvalidArgument, ZetcdError, cause_of
 from zetcd.messages.request_text import printable
-
-# The modules that read a member's files are imported lazily, because `zetcd --help` loads this module.
-if TYPE_CHECKING:
-    from zetcd.offline.candidates import Candidate, Candidates
-    from zetcd.offline.plan import ArchiveEnd, Obstacles
+lazy from zetcd.common.keys.encryption import KEY_FILE_VARIABLE
+lazy from zetcd.health.survivor import has_diverged
+lazy from zetcd.offline.candidates import (
+    Candidate,
+    Candidates,
+    candidates_at,
+    merge_candidates,
+    unheard_members,
+)
+lazy from zetcd.offline.plan import (
+    ArchiveEnd,
+    Obstacles,
+    Remedy,
+    advise,
+    expired_members,
+    missed_revision,
+)
+lazy from zetcd.runtime.tls.certificate_files import certificate_files
+lazy from zetcd.supervision.status_query import query_running
 
 SERVICE_CONFIG: Final = Path("/etc/zetcd/config.toml")
 IF_REPLACED: Final = "If this cluster has been restored elsewhere, do not start its members."
@@ -52,8 +66,6 @@ def survivor_command(sources: tuple[Path, ...], wal_dir: str | None, *, is_json:
     ./default.zetcd, /etc/zetcd/config.toml or the only running member. A running member also reports on any other
     members that it can reach. The exit code is 1 if no survivor is selected.
     """
-    from zetcd.offline.candidates import merge_candidates  # noqa: PLC0415
-
     try:
         sources = sources or (default_source(),)
         if wal_dir is not None and sum(each.is_dir() for each in sources) != 1:
@@ -79,8 +91,6 @@ def survivor_command(sources: tuple[Path, ...], wal_dir: str | None, *, is_json:
 
 def default_source() -> Path:
     """Return the data directory or configuration file to use if none is given."""
-    from zetcd.supervision.status_query import query_running  # noqa: PLC0415
-
     for each in _DEFAULT_SOURCES:
         if each.exists():
             return each
@@ -94,8 +104,6 @@ def default_source() -> Path:
 
 def read_source(source: Path, wal_dir: str | None, bars: ProgressBars) -> Candidates:
     """Return the report in a JSON file, or make one for a configuration file or a data directory."""
-    from zetcd.offline.candidates import Candidates, candidates_at  # noqa: PLC0415
-
     if source.is_dir() or source.suffix != ".json":
         return candidates_at(config_of(source, wal_dir), bars.record)
     try:
@@ -108,8 +116,6 @@ def read_source(source: Path, wal_dir: str | None, bars: ProgressBars) -> Candid
 
 def config_of(source: Path, wal_dir: str | None) -> Config:
     """Load a configuration file and use its encryption key, or make a configuration for a data directory."""
-    from zetcd.common.keys.encryption import KEY_FILE_VARIABLE  # noqa: PLC0415
-
     if source.is_dir():
         return config_from_table(
             {"data-dir": str(source), "wal-dir": wal_dir or str(source / "wal")}
@@ -127,9 +133,6 @@ def configs_of(sources: Sequence[Path], wal_dir: str | None) -> list[Config]:
 
 def obstacles_of(found: Candidates, configs: Sequence[Config]) -> Obstacles:
     """Look for full disks and expired certificates on this machine, and for members that run unheard."""
-    from zetcd.offline.candidates import unheard_members  # noqa: PLC0415
-    from zetcd.offline.plan import Obstacles  # noqa: PLC0415
-
     return Obstacles(
         full_disks=tuple(text for each in configs for text in full_disks(each)),
         unheard=() if found.has_quorum else tuple(unheard_members(found)),
@@ -138,8 +141,6 @@ def obstacles_of(found: Candidates, configs: Sequence[Config]) -> Obstacles:
 
 
 def _has_expired_certificate(config: Config) -> bool:
-    from zetcd.runtime.tls.certificate_files import certificate_files  # noqa: PLC0415
-
     files = (
         *certificate_files(config.client_transport_security, "client"),
         *certificate_files(config.peer_transport_security, "peer"),
@@ -167,8 +168,6 @@ def member_row(member: Candidate) -> tuple[str, ...]:
 
 def _conclusion(found: Candidates, source: Path, configs: Sequence[Config]) -> Iterator[str]:
     """Yield the planner's advice in a short form, which ends with its command."""
-    from zetcd.offline.plan import Remedy, advise  # noqa: PLC0415
-
     obstacles = obstacles_of(found, configs)
     remedy = advise(found, (), obstacles, found.survivor or None).remedy
     yield from cause_lines(found, obstacles, next(map(setup_directory, configs), None))
@@ -221,8 +220,6 @@ def _missing_reports(found: Candidates) -> Iterator[str]:
 
 def cause_lines(found: Candidates, obstacles: Obstacles, setup: Path | None) -> Iterator[str]:
     """Name the causes that can be removed without any loss. ``setup`` is the directory that ``init`` wrote."""
-    from zetcd.offline.plan import expired_members  # noqa: PLC0415
-
     yield from obstacles.full_disks
     expired = {*obstacles.expired, *(each.label for each in expired_members(found))}
     if names := " and ".join(sorted(expired)):
@@ -242,8 +239,6 @@ def elsewhere_lines(kept: Candidate, *flags: str) -> Iterator[str]:
 
 
 def _divergence(best: Candidate, *others: Candidate) -> Iterator[str]:
-    from zetcd.health.survivor import has_diverged  # noqa: PLC0415
-
     end = best.recoverable
     assert end is not None
     if names := [e.label for e in others if e.recoverable and has_diverged(e.recoverable, end)]:
@@ -291,8 +286,6 @@ def unheard_text(members: list[Candidate]) -> str:
 
 
 def _limits(kept: Candidate, others: Sequence[Candidate | ArchiveEnd]) -> list[str]:
-    from zetcd.offline.plan import missed_revision  # noqa: PLC0415
-
     assert kept.recoverable is not None
     above = missed_revision(kept, others)
     flags = ["--above-revision", str(above)] if above else []

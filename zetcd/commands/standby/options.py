@@ -5,15 +5,16 @@ from __future__ import annotations
 from collections.abc import Callable, Mapping
 from functools import wraps
 from pathlib import Path
-from typing import TYPE_CHECKING, Any, Final
+from typing import Any, Final
 
 import click
 
 from zetcd.commands.backup.options import FILE, exit_on_error, print_note
 from zetcd.errors import InvalidArgument
-
-if TYPE_CHECKING:
-    from zetcd.standby.source import SourceOptions
+lazy from zetcd.client.web import TlsOptions, parse_web_address
+lazy from zetcd.config import load_config
+lazy from zetcd.standby import variables
+lazy from zetcd.standby.source import SourceClient, SourceOptions
 
 _FROM: Final = click.option(
     "--from",
@@ -65,9 +66,6 @@ def with_source(command: Callable[..., None]) -> Callable[..., None]:
     @with_credentials
     @wraps(command)
     def called(config_file: Path, urls: str | None, **given: Any) -> None:  # noqa: ANN401 - click has checked each of them
-        from zetcd.config import load_config  # noqa: PLC0415 - `zetcd --help` must answer at once
-        from zetcd.standby import variables  # noqa: PLC0415
-
         credentials = {name: given.pop(name) for name, _, _ in _CREDENTIALS}
         with exit_on_error():
             stored = variables.read(config_file.parent, print_note) if urls is None else {}
@@ -93,8 +91,6 @@ def merge_credentials(*places: Mapping[str, object]) -> dict[str, str]:
 
 def endpoints_of(urls: str) -> tuple[str, ...]:
     """Parse the value of ``--from``."""
-    from zetcd.client.web import parse_web_address  # noqa: PLC0415
-
     try:
         return tuple(str(parse_web_address(each.strip())) for each in urls.split(","))
     except InvalidArgument as error:
@@ -103,9 +99,6 @@ def endpoints_of(urls: str) -> tuple[str, ...]:
 
 def source_of(endpoints: tuple[str, ...], credentials: Mapping[str, str]) -> SourceOptions:
     """Build the connection options for a source cluster. Raise `InvalidArgument` if they are invalid."""
-    from zetcd.client.web import TlsOptions  # noqa: PLC0415
-    from zetcd.standby.source import SourceClient, SourceOptions  # noqa: PLC0415
-
     user, password = credentials["user"], credentials["password"]
     if not password:
         user, _, password = user.partition(":")

@@ -15,6 +15,10 @@ from zetcd.commands.standby.options import (
     source_of,
     with_credentials,
 )
+lazy from zetcd.commands.standby.etcd_process import find_etcd
+lazy from zetcd.setup.standby.prepare import Preparation, PrepareOptions
+lazy from zetcd.setup.standby.region import prepare_replicator
+lazy from zetcd.standby import variables
 
 
 @click.command("prepare")
@@ -67,16 +71,10 @@ def prepare_command(
     it uses those from the previous run, falling back to etcdctl's environment variables and then to etcd's own
     certificate.
     """
-    from zetcd.commands.standby.etcd_process import find_etcd  # noqa: PLC0415
-    from zetcd.setup.standby.prepare import Preparation, PrepareOptions  # noqa: PLC0415
-    from zetcd.standby import variables  # noqa: PLC0415
-
     if urls is not None and (restart or port_offset or pid or any(given.values())):
         raise click.UsageError("--from can only be combined with --dir and --dry-run")
     with on_host(directory, is_dry_run=dry_run) as host, host.locked():
         if urls is not None:
-            from zetcd.setup.standby.region import prepare_replicator  # noqa: PLC0415
-
             prepare_replicator(host, endpoints_of(urls))
             return
         of_etcdctl = {name: os.environ.get(f"ETCDCTL_{name.upper()}", "") for name in given}

@@ -4,16 +4,15 @@ from __future__ import annotations
 
 import os
 import sys
-from typing import TYPE_CHECKING
 
 import click
 
 from zetcd.commands.standby.options import with_source
 from zetcd.errors import ExitCode
-
-if TYPE_CHECKING:
-    from zetcd.config import Config
-    from zetcd.standby.source import SourceOptions
+lazy from zetcd.config import Config
+lazy from zetcd.standby.run import Replicator
+lazy from zetcd.standby.source import SourceOptions
+lazy from zetcd.telemetry import log as telemetry
 
 
 @click.command("run")
@@ -26,9 +25,6 @@ def run_command(config: Config, source: SourceOptions) -> None:
     currently the primary, replication does not start until that cluster becomes a standby. The command runs until it
     receives SIGTERM or SIGINT.
     """
-    from zetcd.standby.run import Replicator  # noqa: PLC0415 - `zetcd --help` must answer at once
-    from zetcd.telemetry import log as telemetry  # noqa: PLC0415
-
     telemetry.configure_process(
         level=config.log_level, log_format=config.log_format, node=config.name, actor="replicator"
     )

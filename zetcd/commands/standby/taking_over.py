@@ -5,22 +5,21 @@ from __future__ import annotations
 from collections.abc import Iterator
 from contextlib import closing, contextmanager
 from pathlib import Path
-from typing import TYPE_CHECKING
 
 import click
 
 from zetcd.commands.backup.options import FILE, exit_on_error
 from zetcd.commands.standby.options import with_source
-
-if TYPE_CHECKING:
-    from zetcd.config import Config
-    from zetcd.standby.source import SourceOptions
+lazy from zetcd.commands.standby.etcd_process import etcd_behind
+lazy from zetcd.config import Config, load_config
+lazy from zetcd.standby.command import CommandFailed
+lazy from zetcd.standby.promotion import promote
+lazy from zetcd.standby.source import SourceOptions
+lazy from zetcd.standby.takeover import Cutover
 
 
 @contextmanager
 def _report_errors() -> Iterator[None]:
-    from zetcd.standby.command import CommandFailed  # noqa: PLC0415 - `zetcd --help` must answer at once
-
     try:
         yield
     except CommandFailed as error:
@@ -45,9 +44,6 @@ def cutover_command(config: Config, source: SourceOptions, *, check: bool) -> No
     The exit code is 0 once the standby has become the primary. The exit code is 1 if the standby has not become the
     primary, or if its data differs from the source's.
     """
-    from zetcd.commands.standby.etcd_process import etcd_behind  # noqa: PLC0415
-    from zetcd.standby.takeover import Cutover  # noqa: PLC0415
-
     edited_at = click.get_current_context().params["config_file"].stat().st_mtime
     with (
         _report_errors(),
@@ -80,9 +76,6 @@ def promote_command(config_file: Path, *, lose_writes: bool, rehearsal: bool) ->
 
     You can also use this command to unblock a primary whose standby was lost during a cutover.
     """
-    from zetcd.config import load_config  # noqa: PLC0415
-    from zetcd.standby.promotion import promote  # noqa: PLC0415
-
     with exit_on_error(), _report_errors():
         promote(
             load_config(config_file), click.echo, loses_writes=lose_writes, is_rehearsal=rehearsal
