@@ -118,17 +118,15 @@ def test_the_sidecar_and_the_restore_have_options_that_exist():
 
 
 @pytest.mark.parametrize(
-    ("tag", "bump", "flags"),
+    ("bump", "flags"),
     [
-        ("", None, ""),
-        ("", 0, "--bump-revision=0"),
-        ("", 5 * 10**9, "--above-archive --bump-revision=5000000000 --mark-compacted"),
-        ("0.12.0", None, "--above-archive --bump-revision=1000000000 --mark-compacted"),
-        ("0.12.0", 0, "--bump-revision=0"),
+        (None, ""),
+        (0, "--bump-revision=0"),
+        (5 * 10**9, "--above-archive --bump-revision=5000000000 --mark-compacted"),
     ],
 )
-def test_a_restore_is_a_recovery_unless_it_is_a_planned_move(tag, bump, flags):
-    objects = render(image={"tag": tag}, restore={"archive": BUCKET, "bumpRevision": bump})
+def test_a_restore_is_a_recovery_unless_it_is_a_planned_move(bump, flags):
+    objects = render(restore={"archive": BUCKET, "bumpRevision": bump})
     words = containers_of(objects)["restore"]["args"]
     assert [e for e in words if e.startswith(("--above", "--bump", "--mark"))] == flags.split()
 

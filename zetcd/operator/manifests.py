@@ -8,7 +8,6 @@ from typing import Final, NamedTuple
 import msgspec
 
 from zetcd.common.durations import parse_duration
-from zetcd.common.revisions import DEFAULT_BUMP, Recovery
 from zetcd.operator import names as paths
 from zetcd.operator.actions import CreateCheck, CreateJob, CreatePod
 from zetcd.operator.member_config import config_of
@@ -22,7 +21,7 @@ from zetcd.operator.names import (
     key_of,
 )
 from zetcd.operator.placement import placement_of
-from zetcd.operator.spec import Backup, Json, SecretName, Spec, Template, release_of
+from zetcd.operator.spec import Backup, Json, SecretName, Spec, Template
 from zetcd.operator.world import ARCHIVE_CHECK, Claim
 
 #: The fields of `Claim` that are stored as annotations.
@@ -265,30 +264,18 @@ def job_pod(owner: Owner, order: CreateJob) -> Json:
     return pod.job(owner.names.job, order.restore.id, job)
 
 
-def _chooses_revision(order: CreateJob) -> bool:
-    return release_of(order.template.version) >= (0, 13)
-
-
-def _bump_of(order: CreateJob) -> int | None:
-    """Return the amount to add to the revision, or None if the job chooses it."""
-    if order.restore.bump_revision is not None or _chooses_revision(order):
-        return order.restore.bump_revision
-    # Earlier releases raise the revision only if they are told how far.
-    return Recovery(DEFAULT_BUMP, order.above).increase(0, 0.0)
-
-
 def _revision_flags(order: CreateJob) -> list[str]:
     """Return the flags that decide the revision and the leases of a restore."""
-    if (bump := _bump_of(order)) is None:
+    if (bump := order.restore.bump_revision) is None:
         return [f"--above-revision={order.above}"]
     return [f"--bump-revision={bump}", *(["--mark-compacted"] if bump else [])]
 
 
 def _forcing_flags(order: CreateJob) -> list[str]:
     """Return the same for a forced cluster. Without ``--above-revision``, a lone member is left as it is."""
-    bump = _bump_of(order)
+    bump = order.restore.bump_revision
     flags = [] if bump is None else [f"--bump-revision={bump}"]
-    if order.above and bump != 0 and _chooses_revision(order):
+    if order.above and bump != 0:
         flags.append(f"--above-revision={order.above}")
     return flags
 

@@ -288,6 +288,8 @@ class ObservedState(Struct, frozen=True, kw_only=True):
     uid: str
     spec: Spec
     waits: Timeouts = Timeouts()
+    #: The oldest version that may restore. Earlier ones do not raise the revision above all that clients have seen.
+    oldest_restoring: str = "0.13.0"
     is_deleted: bool = False
     #: The reason that zetcd's configuration check or the API server rejected the new spec, if any.
     refusal: SpecRefusal | None = None

@@ -45,7 +45,7 @@ def ask(address, path):
         connection.request("GET", path)
         response = connection.getresponse()
         return response.status, response.read(1 << 20).decode(errors="replace")
-    except (OSError, http.client.HTTPException):
+    except OSError, http.client.HTTPException:
         return 0, ""
     finally:
         connection.close()

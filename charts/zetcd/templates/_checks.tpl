@@ -5,6 +5,9 @@
 {{- if not (regexMatch "^[a-z][-a-z0-9]{0,39}$" (include "zetcd.name" .)) }}
   {{- fail (printf "the name %q must begin with a letter, and have at most 40 letters, digits and hyphens: change the release's name, or set fullnameOverride" (include "zetcd.name" .)) }}
 {{- end }}
+{{- if include "zetcd.isOlder" (list (include "zetcd.image" .) "0.13") }}
+  {{- fail (printf "image.tag is %s, but this chart runs and restores only 0.13.0 and later. Set image.tag to 0.13.0, or use the chart of that release" $v.image.tag) }}
+{{- end }}
 {{- $least := include "zetcd.quotaMebibytes" . | mul 5 }}
 {{- if gt $least (include "zetcd.mebibytes" $v.storage.size | int64) }}
   {{- fail (printf "storage.size is %s, but quota %s requires at least %dMi. The recommended size is %sMi, seven times the quota" $v.storage.size $v.quota $least (include "zetcd.advisedMebibytes" .)) }}
@@ -53,7 +56,43 @@
   {{- if ne $before (include "zetcd.storage" $) }}
     {{- fail (printf "storage was previously %s, and a StatefulSet's storage cannot be changed. Keep those values, or see \"Grow the volumes\" in `zetcd manual kubernetes`" $before) }}
   {{- end }}
+  {{- include "zetcd.checkPeers" (list $ .) }}
 {{- end }}
+{{- end }}
+
+{{/* Members of 0.14.0 refuse peers older than 0.13.0. Takes (list $ statefulSet). */}}
+{{- define "zetcd.checkPeers" -}}
+{{- $ := first . }}
+{{- $set := last . }}
+{{- $image := include "zetcd.image" $ }}
+{{- /* Pods are looked up only if one may be old, so that other upgrades need no right to read them. */}}
+{{- $isRolling := ne (dig "status" "currentRevision" "" $set) (dig "status" "updateRevision" "" $set) }}
+{{- $mayBeOld := or $isRolling (include "zetcd.oldImageIn" $set.spec.template) }}
+{{- if and $mayBeOld (gt (int $.Values.replicas) 1) (include "zetcd.releaseOf" $image) (not (include "zetcd.isOlder" (list $image "0.14"))) }}
+  {{- range $pod := include "zetcd.members" $ | splitList " " }}
+    {{- with lookup "v1" "Pod" $.Release.Namespace $pod | include "zetcd.oldImageIn" }}
+      {{- fail (printf "%s runs %s, which %s refuses as a peer. Upgrade with image.tag: 0.13.0 first, and wait for that rollout. Or stop all members, and upgrade once their pods are gone: kubectl -n %s scale statefulset %s --replicas=0" $pod . $image $.Release.Namespace $set.metadata.name) }}
+    {{- end }}
+  {{- end }}
+{{- end }}
+{{- end }}
+
+{{/* The member's image in a pod or a pod template, if it is older than 0.13.0. */}}
+{{- define "zetcd.oldImageIn" -}}
+{{- range dig "spec" "containers" list . }}
+  {{- if and (eq .name "zetcd") (include "zetcd.isOlder" (list .image "0.13")) }}{{ .image }}{{ end }}
+{{- end }}
+{{- end }}
+
+{{/* The release that an image's tag names, such as 0.13, if any. */}}
+{{- define "zetcd.releaseOf" -}}
+{{ splitList "/" . | last | regexFind ":v?(0|[1-9][0-9]{0,2})\\.(0|[1-9][0-9]{0,2})\\b" | trimPrefix ":" }}
+{{- end }}
+
+{{/* Takes (list image release). Not empty if the image's tag names an earlier release. */}}
+{{- define "zetcd.isOlder" -}}
+{{- $release := include "zetcd.releaseOf" (first .) }}
+{{- if and $release (semverCompare (print "<" (last .)) $release) }}true{{ end }}
 {{- end }}
 
 {{- define "zetcd.storage" -}}

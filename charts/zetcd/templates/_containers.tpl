@@ -96,6 +96,9 @@ command:
 {{- $plan := dict "members" $members "archive" $.Values.backup.to "foundBeside" ($.Values.foundBeside | default list) "snapshot" (last .) "configMap" (include "zetcd.foundedName" $) -}}
 workingDir: /var/lib/zetcd
 {{ include "zetcd.command" $ }}
+{{- if or $.Values.restore.archive $.Values.restore.snapshot }}
+{{- include "zetcd.literally" (list "sh" "-c" ($.Files.Get "files/release.sh") "release.sh") }}
+{{- end }}
 {{- include "zetcd.literally" (list "python3" "-I" "-c" ($.Files.Get "files/volume.py") (index . 1)) }}
 args:
 - $(POD_NAME)
@@ -184,9 +187,6 @@ resources: {{ include "zetcd.sidecarResources" . }}
 {{- $restore := .Values.restore }}
 {{- $snapshot := $restore.snapshot | ternary "/var/lib/zetcd/snapshot.db" "" }}
 {{- $bump := $restore.bumpRevision }}
-{{- /* Releases before 0.13.0 raise the revision only if they are told to. */}}
-{{- $release := .Values.image.tag | regexFind "^v?(0|[1-9][0-9]{0,2})\\.(0|[1-9][0-9]{0,2})\\b" }}
-{{- if and (kindIs "invalid" $bump) $release (semverCompare "<0.13" $release) }}{{ $bump = 1000000000 }}{{ end }}
 {{- $command := list "zetcdutl" "snapshot" "restore" $snapshot }}
 {{- if $restore.archive }}
   {{- $command = list "zetcd" "backup" "restore" (print "--from=" $restore.archive) }}

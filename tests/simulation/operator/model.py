@@ -16,7 +16,7 @@ from zetcd.config.membership_id import cluster_id_of, member_id_of
 from zetcd.health.words import timestamp
 from zetcd.messages.cluster import Member
 from zetcd.operator.names import Names
-from zetcd.operator.spec import Point, Spec
+from zetcd.operator.spec import Point, Spec, release_of
 from zetcd.operator.world import (
     ARCHIVE_CHECK,
     Archive,
@@ -38,6 +38,8 @@ class Model:
         self.now, self.spec, self.record, self.uid = START, spec, None, "resource-1"
         #: The annotation in which operator version 0.3.0 stored its record.
         self.annotation = None
+        #: The model restores with the releases around the last change of formats, which it needs for its upgrades.
+        self.oldest_restoring = "0.3.0"
         self.names = Names("main", "prod", spec.tls.mode != "Disabled")
         self.nodes = {f"node{number}": Node(zone=f"zone{number % 3}") for number in range(nodes)}
         self.pods: dict[str, Pod] = {}
@@ -88,6 +90,7 @@ class Model:
             namespace=self.names.namespace,
             uid=self.uid,
             spec=self.spec,
+            oldest_restoring=self.oldest_restoring,
             refusal=SpecRefusal("ConfigInvalid", "not TOML")
             if self.spec.config == BAD_CONFIG
             else None,
@@ -259,9 +262,8 @@ class Model:
             self._join(pod, order, disk)
         is_removed = disk.history and disk.member_id not in disk.history.members
         failure = disk.failure or (is_removed and (10, "it was removed"))
-        if pod.version < max(
-            disk.needs_version, disk.history.needs_version if disk.history else ""
-        ):
+        needed = disk.needs_version or (disk.history.needs_version if disk.history else "")
+        if needed and release_of(pod.version) < release_of(needed):
             failure = (4, "its log format is not supported")
         if failure := failure or (disk.history is None and (11, "cannot join the cluster")):
             self.processes.pop(pod.uid, None)

@@ -18,6 +18,7 @@ from zetcd.messages.health import (
     MemberReport,
     NodeCondition,
 )
+from zetcd.operator.spec import release_of
 
 #: The release that last changed the formats. The step to it from 0.3.0 is the model of any such change.
 NEW_FORMATS = "0.4.0"
@@ -120,7 +121,8 @@ def advance(history: History, connected: list[Process]) -> None:
 
 
 def _agree_on_formats(history: History, processes: list[Process]) -> None:
-    if any(history.versions.get(each, "") < NEW_FORMATS for each in history.members):
+    versions = (history.versions.get(each, "0.0") for each in history.members)
+    if any(release_of(each) < release_of(NEW_FORMATS) for each in versions):
         history.is_downgrade_ready = False
     elif not history.is_downgrade_ready:
         history.needs_version = NEW_FORMATS

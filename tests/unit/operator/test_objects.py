@@ -163,24 +163,18 @@ def test_text_from_the_spec_stays_one_argument_of_the_sidecar():
 
 
 @pytest.mark.parametrize(
-    ("version", "source", "bump", "flags"),
+    ("source", "bump", "flags"),
     [
-        ("0.13.0", Source(archive="s3://a"), None, ["--above-revision=2000000000"]),
-        ("0.13.0", Source(archive="s3://a"), 0, ["--bump-revision=0"]),
-        ("0.13.0", Source(survivor="main-0"), None, ["--above-revision=2000000000"]),
-        ("0.12.0", Source(survivor="main-0"), None, ["--bump-revision=3000000000"]),
-        ("0.13.0", Source(survivor="main-0"), 0, ["--bump-revision=0"]),
-        (
-            "0.12.0",
-            Source(snapshot="a.db", claim="files"),
-            None,
-            ["--bump-revision=3000000000", "--mark-compacted"],
-        ),
+        (Source(archive="s3://a"), None, ["--above-revision=2000000000"]),
+        (Source(archive="s3://a"), 0, ["--bump-revision=0"]),
+        (Source(survivor="main-0"), None, ["--above-revision=2000000000"]),
+        (Source(survivor="main-0"), 0, ["--bump-revision=0"]),
+        (Source(snapshot="a.db", claim="files"), 7, ["--bump-revision=7", "--mark-compacted"]),
     ],
 )
-def test_a_restore_job_is_a_recovery_unless_it_is_a_planned_move(version, source, bump, flags):
+def test_a_restore_job_is_a_recovery_unless_it_is_a_planned_move(source, bump, flags):
     order = Restore("a", source, bump_revision=bump)
-    create = CreateJob(CLAIM, replace(TEMPLATE, version=version), order, above=2 * 10**9)
+    create = CreateJob(CLAIM, TEMPLATE, order, above=2 * 10**9)
     (job,) = manifests.job_pod(OWNER, create)["spec"]["containers"]
     words = as_the_kubelet_runs_it(job)
     assert [each for each in words if each.startswith(("--above", "--bump", "--mark"))] == flags

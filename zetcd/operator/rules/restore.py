@@ -34,7 +34,15 @@ from zetcd.operator.rules.volumes import (
     usable_volumes,
     with_recorded_version,
 )
-from zetcd.operator.spec import Point, Restore, Source, release_of, version_conflict
+from zetcd.operator.spec import (
+    Point,
+    Restore,
+    Source,
+    release_of,
+    skips_releases,
+    version_conflict,
+    versions_among,
+)
 from zetcd.operator.world import Claim, Pod
 
 _FIELDS: Final = {
@@ -63,9 +71,28 @@ def restore(cluster: Cluster) -> Step | None:
         return None
     if order.source.survivor:
         return _choose_survivor(cluster, order)
-    if order.source.volumes:
-        return _take_volumes(cluster, order)
-    return _restore_into_new_volume(cluster, order)
+    run = _take_volumes if order.source.volumes else _restore_into_new_volume
+    return _refuse_old_version(cluster, order.id) or run(cluster, order)
+
+
+def _is_too_old(cluster: Cluster, version: str) -> bool:
+    return release_of(version) < release_of(cluster.world.oldest_restoring)
+
+
+def _refuse_old_version(cluster: Cluster, name: str) -> Step | None:
+    """Hold a restore until the spec names a version that can run it. The members are left as they are."""
+    version, oldest = cluster.spec.version, cluster.world.oldest_restoring
+    if not _is_too_old(cluster, version):
+        return None
+    text = f"restore {name} waits, because version {version} could take the revision backward."
+    if cluster.record.founded and skips_releases(version, oldest):
+        advice = (
+            f"Set spec.hibernated to true. Once the pods have stopped, set spec.version to {oldest} or later, and "
+            "remove spec.hibernated"
+        )
+    else:
+        advice = f"Set spec.version to {oldest}"
+    return notice(State.STUCK, f"{text} {advice}")
 
 
 def _asks_for_new_election(cluster: Cluster, order: Restore, job: Pod) -> bool:
@@ -114,7 +141,11 @@ def _take_volumes(cluster: Cluster, order: Restore) -> Step:
         text = f"volume set {order.source.volumes} was not found; available sets: {', '.join(sorted(kept)) or 'none'}"
         return notice(State.STUCK, f"restore {order.id}: {text}")
     claims = kept[order.source.volumes]
-    if text := version_conflict(cluster.spec.version, (each.version for each in claims)):
+    version, used = cluster.spec.version, versions_among(each.version for each in claims)
+    if order.bump_revision != 0:
+        # Older volumes could not be restored at all without skipping releases. A recovery stops all members first.
+        used = [each for each in used if not _is_too_old(cluster, each)]
+    if text := version_conflict(version, used):
         return notice(State.STUCK, f"restore {order.id}: {text}")
     return _switch(cluster, order, f"switch to volume set {order.source.volumes}", claims)
 
@@ -234,7 +265,7 @@ def _choose_survivor(cluster: Cluster, order: Restore) -> Step:
     if name not in names:
         text = f"{name} has no usable data; available survivors: {', '.join(names) or 'none'}"
         return notice(State.STUCK, f"restore {order.id}: {text}")
-    return step(
+    return _refuse_old_version(cluster, order.id) or step(
         State.RESTORING,
         f"recover the cluster with {name} as its only member",
         _done(cluster, order, survivor=name, activity="Restoring"),
@@ -300,8 +331,11 @@ def _start_forcing(cluster: Cluster, claim: Claim) -> Step:
     if asked is None or asked.id != record.restores[-1]:
         asked = Restore(record.restores[-1])
     order = Restore(asked.id, Source(survivor=record.survivor), bump_revision=asked.bump_revision)
+    if refusal := _refuse_old_version(cluster, order.id):
+        # An earlier operator has begun this restore.
+        return replace(refusal, is_notice=False)
     template = cluster.template_for(claim)
-    if record.outdated_by:
+    if record.outdated_by or _is_too_old(cluster, template.version):
         # The volumes may have last run a release whose recovery keeps the leases.
         template = max(template, cluster.template, key=lambda each: release_of(each.version))
     is_chosen = not record.outdated_by or asked.source.survivor == record.survivor
