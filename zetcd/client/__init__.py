@@ -54,8 +54,6 @@ Recipes
 
 from __future__ import annotations
 
-from typing import TYPE_CHECKING
-
 from zetcd.client.call import ResponseLost
 from zetcd.client.client import Client, Txn, Watch
 from zetcd.client.options import ClientOptions
@@ -63,42 +61,14 @@ from zetcd.client.requests import FROM_KEY, delete, get, prefix_end, put
 from zetcd.client.txn import create_revision, lease, mod_revision, value, version
 from zetcd.client.watch_stream import WatchCompacted
 
-if TYPE_CHECKING:
-    from zetcd.client.async_cache import AsyncPrefixCache
-    from zetcd.client.async_client import AsyncClient, AsyncTxn, AsyncWatch
-    from zetcd.client.async_lock import AsyncElection, AsyncLeaseSession, AsyncLock
-    from zetcd.client.async_registration import AsyncRegistration
-    from zetcd.client.cache import PrefixCache
-    from zetcd.client.lock import Election, LeaseSession, Lock
-    from zetcd.client.registration import Registration
-
-#: These names are imported on first use, because importing asyncio doubles the startup time of a short command.
-_LAZY = {
-    "AsyncClient": "zetcd.client.async_client",
-    "AsyncTxn": "zetcd.client.async_client",
-    "AsyncWatch": "zetcd.client.async_client",
-    "AsyncElection": "zetcd.client.async_lock",
-    "AsyncLeaseSession": "zetcd.client.async_lock",
-    "AsyncLock": "zetcd.client.async_lock",
-    "Election": "zetcd.client.lock",
-    "LeaseSession": "zetcd.client.lock",
-    "Lock": "zetcd.client.lock",
-    "PrefixCache": "zetcd.client.cache",
-    "AsyncPrefixCache": "zetcd.client.async_cache",
-    "Registration": "zetcd.client.registration",
-    "AsyncRegistration": "zetcd.client.async_registration",
-}
-
-
-def __getattr__(name: str) -> object:
-    """Import rarely used attributes lazily, on first access."""
-    module = _LAZY.get(name)
-    if module is None:
-        raise AttributeError(f"module {__name__!r} has no attribute {name!r}")
-    from importlib import import_module  # noqa: PLC0415 - as late as what it imports
-
-    return getattr(import_module(module), name)
-
+# These names are imported on first use, because importing asyncio doubles the startup time of a short command.
+lazy from zetcd.client.async_cache import AsyncPrefixCache
+lazy from zetcd.client.async_client import AsyncClient, AsyncTxn, AsyncWatch
+lazy from zetcd.client.async_lock import AsyncElection, AsyncLeaseSession, AsyncLock
+lazy from zetcd.client.async_registration import AsyncRegistration
+lazy from zetcd.client.cache import PrefixCache
+lazy from zetcd.client.lock import Election, LeaseSession, Lock
+lazy from zetcd.client.registration import Registration
 
 __all__ = [
     "FROM_KEY",

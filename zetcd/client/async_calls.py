@@ -7,7 +7,7 @@ from __future__ import annotations
 import time
 from collections.abc import AsyncIterator, Callable, Iterable, Sequence
 from contextlib import suppress
-from typing import TYPE_CHECKING, Unpack, overload
+from typing import Unpack, overload
 
 from zetcd.client.arguments import wrong_type
 from zetcd.client.async_base import AsyncClientBase
@@ -82,11 +82,10 @@ from zetcd.messages.lease import (
     LeaseTimeToLiveRequest,
     LeaseTimeToLiveResponse,
 )
-
-if TYPE_CHECKING:
-    from zetcd.client.async_cache import AsyncPrefixCache
-    from zetcd.client.async_registration import AsyncRegistration
-    from zetcd.health import Verdict
+lazy from zetcd.client.async_cache import AsyncPrefixCache
+lazy from zetcd.client.async_registration import AsyncRegistration
+lazy from zetcd.health import Verdict
+lazy from zetcd.health.verdict import from_json
 
 
 class AsyncCalls(AsyncWatchCalls, AsyncUserCalls):
@@ -262,8 +261,6 @@ class AsyncCalls(AsyncWatchCalls, AsyncUserCalls):
 
     async def health(self, *, timeout: float | None = None) -> Verdict:
         """Return the cluster's health as seen by the connected member. This call does not require a quorum."""
-        from zetcd.health.verdict import from_json  # noqa: PLC0415 - costs time to load
-
         response = await self.call(HealthRequest(), HealthResponse, timeout)
         return from_json(response.verdict)
 
@@ -438,8 +435,6 @@ class AsyncCalls(AsyncWatchCalls, AsyncUserCalls):
         ``on_change`` receives all keys first, and then the changed ones, with None as the value of a deleted key. The
         cache is not updated until it returns.
         """
-        from zetcd.client.async_cache import AsyncPrefixCache  # noqa: PLC0415 - costs time to load
-
         return await AsyncPrefixCache(self, prefix, timeout, on_change)._open()
 
     async def register(
@@ -456,8 +451,6 @@ class AsyncCalls(AsyncWatchCalls, AsyncUserCalls):
 
         Callbacks run in the background and block lease renewal until they return. ``timeout`` applies to each request.
         """
-        from zetcd.client.async_registration import AsyncRegistration  # noqa: PLC0415 - as above
-
         registration = AsyncRegistration(
             self, key, value, ttl=ttl, on_lost=on_lost, on_restored=on_restored
         )

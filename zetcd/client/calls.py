@@ -7,7 +7,7 @@ from __future__ import annotations
 import time
 from collections.abc import Callable, Iterable, Iterator, Sequence
 from contextlib import suppress
-from typing import TYPE_CHECKING, Unpack, overload
+from typing import Unpack, overload
 
 from zetcd.client.arguments import wrong_type
 from zetcd.client.base import ClientBase
@@ -82,11 +82,10 @@ from zetcd.messages.lease import (
     LeaseTimeToLiveRequest,
     LeaseTimeToLiveResponse,
 )
-
-if TYPE_CHECKING:
-    from zetcd.client.cache import PrefixCache
-    from zetcd.client.registration import Registration
-    from zetcd.health import Verdict
+lazy from zetcd.client.cache import PrefixCache
+lazy from zetcd.client.registration import Registration
+lazy from zetcd.health import Verdict
+lazy from zetcd.health.verdict import from_json
 
 
 class Calls(WatchCalls, UserCalls):
@@ -262,8 +261,6 @@ class Calls(WatchCalls, UserCalls):
 
     def health(self, *, timeout: float | None = None) -> Verdict:
         """Return the cluster's health as seen by the connected member. This call does not require a quorum."""
-        from zetcd.health.verdict import from_json  # noqa: PLC0415 - costs time to load
-
         response = self.call(HealthRequest(), HealthResponse, timeout)
         return from_json(response.verdict)
 
@@ -430,8 +427,6 @@ class Calls(WatchCalls, UserCalls):
         ``on_change`` receives all keys first, and then the changed ones, with None as the value of a deleted key. The
         cache is not updated until it returns.
         """
-        from zetcd.client.cache import PrefixCache  # noqa: PLC0415 - costs time to load
-
         return PrefixCache(self, prefix, timeout, on_change)._open()
 
     def register(
@@ -448,8 +443,6 @@ class Calls(WatchCalls, UserCalls):
 
         Callbacks run in the background and block lease renewal until they return. ``timeout`` applies to each request.
         """
-        from zetcd.client.registration import Registration  # noqa: PLC0415 - as above
-
         registration = Registration(
             self, key, value, ttl=ttl, on_lost=on_lost, on_restored=on_restored
         )

@@ -8,17 +8,12 @@ from __future__ import annotations
 from collections.abc import Iterator
 from contextlib import contextmanager
 from functools import cache
-from typing import TYPE_CHECKING
-
-if TYPE_CHECKING:
-    from logging import Logger
+lazy import logging
 
 
 @cache
-def logger() -> Logger:
+def logger() -> logging.Logger:
     """Return the ``zetcd.client`` logger."""
-    import logging  # noqa: PLC0415 - a command without trouble need not load it
-
     found = logging.getLogger("zetcd.client")
     found.addHandler(logging.NullHandler())
     return found

@@ -12,6 +12,9 @@ import time
 from collections.abc import Callable, Sequence
 from enum import Enum
 from typing import Final, NamedTuple
+lazy import ssl
+
+lazy from zetcd.api.http2.frames import PREFACE
 
 ENCRYPTED: Final = (
     "the endpoint requires encryption: specify a file containing the members' public keys (cacert)"
@@ -212,8 +215,6 @@ def _refuses_http2(host: str, port: int) -> bool:
     HTTP/2 support is checked again because an earlier rejection may have come from a load balancer with no available
     backend.
     """
-    from zetcd.api.http2.frames import PREFACE  # noqa: PLC0415 - native clients never need it
-
     try:
         answer = _send_probe(host, port, PREFACE, b"\0")
     except OSError:
@@ -271,8 +272,6 @@ def _send_probe(
 
 
 def _speaks_tls(host: str, port: int, patience: float) -> bool:
-    import ssl  # noqa: PLC0415 - costs a command 10 ms that rarely needs it
-
     # The probe only performs a handshake, so there is no need to verify the server's identity.
     context = ssl.SSLContext(ssl.PROTOCOL_TLS_CLIENT)
     context.check_hostname = False

@@ -4,6 +4,7 @@ from __future__ import annotations
 
 from collections.abc import Callable, Generator
 from typing import Final
+lazy import hashlib
 
 from zetcd.errors import CorruptSnapshot
 from zetcd.messages.cluster import SnapshotReadRequest, SnapshotReadResponse
@@ -19,8 +20,6 @@ def download_steps(
     Raises:
         CorruptSnapshot: the snapshot was corrupted in transit.
     """
-    import hashlib  # noqa: PLC0415 - loads OpenSSL, which few commands need
-
     digest = hashlib.sha256()
     offset = 0
     snapshot_id = 0

@@ -29,6 +29,7 @@ from zetcd.common.name_lookup import NameLookups, in_url, is_address
 from zetcd.errors import InvalidArgument, NotConnected, RetryClass
 from zetcd.messages.client import ErrorBody, FrameType, pack_frame
 from zetcd.messages.codec import encode
+lazy from zetcd.client.grpc.transport import GrpcTransport
 
 type Pollable = zmq.Socket[bytes] | sockets.socket | NameLookups
 
@@ -177,8 +178,6 @@ def transport_for(options: ClientOptions, frames_owed: Callable[[], int]) -> Lin
     """Return the appropriate transport for the URL scheme of the endpoints."""
     if not is_web(options.endpoints[0]):
         return Transport(options, frames_owed)
-    from zetcd.client.grpc.transport import GrpcTransport  # noqa: PLC0415 - costs time to load
-
     return GrpcTransport(options)
 
 

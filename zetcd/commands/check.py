@@ -5,20 +5,22 @@ from __future__ import annotations
 import os
 import sys
 from pathlib import Path
-from typing import TYPE_CHECKING, Final
+from typing import Final
 
 import click
+lazy import msgspec
+lazy from rich.console import Console
+lazy from rich.markup import escape
+lazy from rich.table import Table
 
 from zetcd.commands.json_option import json_option
 from zetcd.commands.progress_bars import ProgressBars
 from zetcd.errors import ConfigError, DataDirMismatch, DiskFailed, ExitCode, MissingEncryptionKey
-
-if TYPE_CHECKING:
-    # At run time, these are imported lazily so that `zetcd --help` does not load LMDB or rich.
-    from rich.table import Table
-
-    from zetcd.offline.check.member_lock import MemberPaths
-    from zetcd.offline.check.report import CheckReport
+lazy from zetcd.common.keys.encryption import KEY_FILE_VARIABLE
+lazy from zetcd.config import load_config
+lazy from zetcd.offline.check.check import CheckOptions, check_member
+lazy from zetcd.offline.check.member_lock import MemberPaths
+lazy from zetcd.offline.check.report import CheckReport, CheckResult
 
 _FILE: Final = click.Path(path_type=Path, dir_okay=False)
 _DIRECTORY: Final = click.Path(path_type=Path, file_okay=False)
@@ -55,8 +57,6 @@ def check_command(
     data. The exit code is 0 if all checks pass, 1 if something could not be checked, 4 if corruption is found, and 7 if
     the member is still running.
     """
-    from zetcd.offline.check.check import CheckOptions, check_member  # noqa: PLC0415 - see the top
-
     paths = _paths(config_file, data_dir)
     prefers_oldest = base == "oldest"
     try:
@@ -80,8 +80,6 @@ def check_command(
 
 def exit_code_of_report(report: CheckReport) -> ExitCode:
     """Return the exit code for a report. The code is 0 only if every check ran and passed."""
-    from zetcd.offline.check.report import CheckResult  # noqa: PLC0415
-
     if report.verdict is CheckResult.CORRUPT:
         return ExitCode.CORRUPTION
     return ExitCode.OK if report.verdict is CheckResult.OK else ExitCode.FAILED
@@ -89,16 +87,11 @@ def exit_code_of_report(report: CheckReport) -> ExitCode:
 
 def to_json(report: CheckReport) -> str:
     """Format the report as a JSON object."""
-    import msgspec  # noqa: PLC0415
-
     return msgspec.json.format(msgspec.json.encode(report), indent=2).decode()
 
 
 def report_table(report: CheckReport) -> Table:
     """Return the report as a human-readable table."""
-    from rich.markup import escape  # noqa: PLC0415
-    from rich.table import Table  # noqa: PLC0415
-
     title = f"{report.data_dir}  member {report.member_id or 'unknown'}  {report.verdict.value}"
     table = Table(title=escape(title), title_justify="left")
     table.add_column("part", no_wrap=True)
@@ -113,18 +106,12 @@ def report_table(report: CheckReport) -> Table:
 
 
 def _print(report: CheckReport) -> None:
-    from rich.console import Console  # noqa: PLC0415
-
     # Use a fixed width when the output is piped, so that the findings are not truncated.
     console = Console(width=None if sys.stdout.isatty() else 160)
     console.print(report_table(report))
 
 
 def _paths(config_file: Path | None, data_dir: Path | None) -> MemberPaths:
-    from zetcd.common.keys.encryption import KEY_FILE_VARIABLE  # noqa: PLC0415
-    from zetcd.config import load_config  # noqa: PLC0415
-    from zetcd.offline.check.member_lock import MemberPaths  # noqa: PLC0415
-
     if config_file is not None and data_dir is not None:
         raise click.UsageError("CONFIG_FILE and --data-dir cannot be used together")
     if data_dir is not None:

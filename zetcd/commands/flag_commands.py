@@ -4,6 +4,7 @@ from __future__ import annotations
 
 from collections.abc import Iterator
 from typing import Any, Final
+lazy from difflib import get_close_matches
 
 import click
 
@@ -77,8 +78,6 @@ class FlagCommand(click.Command):
             if ctx.resilient_parsing:
                 return CommandLine()  # Partial input is expected during shell completion.
             if isinstance(error, UnknownFlag):
-                from difflib import get_close_matches  # noqa: PLC0415 - needed here only
-
                 meant = get_close_matches(str(error), table)
                 raise click.NoSuchOption(str(error), possibilities=meant) from None
             raise click.UsageError(str(error), ctx) from error

@@ -11,9 +11,7 @@ click, which converts the values and provides help and completion.
 
 from __future__ import annotations
 
-TYPE_CHECKING = False
-if TYPE_CHECKING:
-    from collections.abc import Iterator, Mapping, Sequence
+lazy from collections.abc import Iterator, Mapping, Sequence
 
 #: The types of flags. A switch takes a value only after ``=``, and a negation turns a switch off. The values of a
 #: list add up. For all other types, the last value counts.

@@ -14,8 +14,12 @@ if TYPE_CHECKING:
 
     from zetcd.config import Config
 
-#: Modules from the cryptography package that members import on demand.
-_CRYPTOGRAPHY: Final = ("cryptography.x509", "cryptography.hazmat.primitives.ciphers.aead")
+#: The modules that members import on demand, because they load the cryptography package.
+_CRYPTOGRAPHY: Final = (
+    "cryptography.x509",
+    "cryptography.hazmat.primitives.ciphers.aead",
+    "zetcd.runtime.tls.chains",
+)
 
 
 @contextmanager
@@ -32,6 +36,10 @@ def collector_paused() -> Iterator[None]:
         gc.freeze()
         if was_enabled:
             gc.enable()
+
+
+def import_now(*_names: object) -> None:
+    """Load lazily imported names at this point. Passing them is their first use, so nothing is left to do."""
 
 
 def import_structlog_without_rich() -> None:

@@ -4,16 +4,15 @@ from __future__ import annotations
 
 from collections import deque
 from collections.abc import Sequence
-from typing import TYPE_CHECKING, Final, Protocol, Self, TextIO
+from typing import Final, Protocol, Self, TextIO
 
 import click
+lazy from rich.live import Live
+lazy from rich.markup import escape
+lazy from rich.table import Table
 
 from zetcd.supervision.node_status import NodeStatus
 from zetcd.supervision.status_query import NodeReply
-
-if TYPE_CHECKING:
-    from rich.live import Live
-    from rich.table import Table
 
 _MIB = 1024 * 1024
 #: The maximum number of lines above the table to redraw when the terminal is resized.
@@ -133,8 +132,6 @@ class LiveView:
         self._printed: deque[str] = deque(maxlen=_LINES_KEPT_MAX)
 
     def __enter__(self) -> Self:
-        from rich.live import Live  # noqa: PLC0415 - rich costs start-up time elsewhere
-
         # Disable rich's refresh thread, because this process must stay single-threaded.
         self._live = Live(auto_refresh=False)
         self._live.start()
@@ -179,9 +176,6 @@ def cluster_table(
     replies: Sequence[NodeReply], rates: WriteRates, now: float, width: int = 80
 ) -> Table:
     """Return a table with one row per node, omitting some columns if the terminal is narrow."""
-    from rich.markup import escape  # noqa: PLC0415 - as above
-    from rich.table import Table  # noqa: PLC0415
-
     rows = [
         _row(reply.status, rates.rate(reply.status, now))
         if reply.status is not None

@@ -11,20 +11,29 @@ import sys
 import time
 from importlib import import_module
 from pathlib import Path
-from typing import TYPE_CHECKING, Any, Final, NoReturn, cast
+from typing import Any, Final, NoReturn, cast
 
 import click
+lazy import zmq
 
 from zetcd import __version__
-from zetcd.commands.lean_start import collector_paused, import_structlog_without_rich
+from zetcd.commands.lean_start import collector_paused, import_now, import_structlog_without_rich
 from zetcd.commands.output import finish_output
 from zetcd.common.compiled import kind_of_modules
 from zetcd.errors import ConfigError, ExitCode, Problem, require_asserts
 from zetcd.runtime.processes.core_files import forbid_core_files
 from zetcd.runtime.processes.stop_signals import exit_on_sigterm
-
-if TYPE_CHECKING:
-    from zetcd.config import Config
+lazy from zetcd.commands.demo import run_demo
+lazy from zetcd.commands.encryption_variables import ignored_variables
+lazy from zetcd.commands.local import LocalOptions, run_local
+lazy from zetcd.commands.supervise import run_node
+lazy from zetcd.common.keys.curve import UnusableKeys, write_keys
+lazy from zetcd.config import Config, config_from_table, load_config
+lazy from zetcd.config.certificate_checks import unchecked_listeners
+lazy from zetcd.config.warnings import config_warnings, forwarded_peer_ports
+lazy from zetcd.runtime.files.key_text import encoding_problems
+lazy from zetcd.runtime.files.unlisted import unlisted_problems
+lazy from zetcd.runtime.tls.certificates import check_local_files, check_revocation_lists
 
 #: Commands that are defined in other modules and imported on demand.
 _LAZY_COMMANDS: Final = {
@@ -112,8 +121,7 @@ def supervise(config_file: Path | None, name: str | None, data_dir: str | None) 
         configured_at = time.monotonic()
         config = _load(config_file, given)
         warnings = _ignored_variables(config)
-        from zetcd.commands.supervise import run_node  # noqa: PLC0415 - see the module's docstring
-
+        import_now(run_node)
     notify_socket = os.environ.get("NOTIFY_SOCKET", "")
     ending = run_node(
         config, notify_socket=notify_socket, warnings=warnings, configured_at=configured_at
@@ -158,13 +166,7 @@ def local(
     When you run this command in a terminal or with --demo, each node logs to a file in its own directory. Otherwise,
     all nodes log to standard error.
     """
-    from zetcd.commands.local import LocalOptions, run_local  # noqa: PLC0415
-
-    demo = None
-    if with_demo:
-        from zetcd.commands.demo import run_demo  # noqa: PLC0415
-
-        demo = run_demo
+    demo = run_demo if with_demo else None
     sys.exit(run_local(LocalOptions(nodes, directory, base_port, demo, console=console)))
 
 
@@ -184,8 +186,6 @@ def keys(names: tuple[str, ...], directory: Path) -> None:
     member's public key to all clients, and each client's public key to all members. For a client key, NAME is the
     client's user name.
     """
-    from zetcd.common.keys.curve import UnusableKeys, write_keys  # noqa: PLC0415 - see the module's docstring
-
     for name in names:
         try:
             secret, public = write_keys(directory, name)
@@ -205,15 +205,6 @@ def config() -> None:
 @click.option("--show", is_flag=True, help="Print all settings, including defaults.")
 def check(config_file: Path, *, show: bool) -> None:
     """Validate CONFIG_FILE and report all problems found."""
-    from zetcd.config.certificate_checks import unchecked_listeners  # noqa: PLC0415
-    from zetcd.config.warnings import config_warnings, forwarded_peer_ports  # noqa: PLC0415
-    from zetcd.runtime.files.key_text import encoding_problems  # noqa: PLC0415
-    from zetcd.runtime.files.unlisted import unlisted_problems  # noqa: PLC0415
-    from zetcd.runtime.tls.certificates import (  # noqa: PLC0415
-        check_local_files,
-        check_revocation_lists,
-    )
-
     found = _load(config_file, {})
     if problems := [*unlisted_problems(found), *encoding_problems(found)]:
         _refuse(ConfigError(problems=problems, source=str(config_file)))
@@ -239,16 +230,12 @@ def check(config_file: Path, *, show: bool) -> None:
 @main.command()
 def version() -> None:
     """Print version information and exit."""
-    import zmq  # noqa: PLC0415
-
     click.echo(f"zetcd {__version__}, {kind_of_modules()}")
     click.echo(f"Python {sys.version.split()[0]}  ZeroMQ {zmq.zmq_version()}")
 
 
 def _load(file: Path | None, settings: dict[str, str]) -> Config:
     """Load the configuration from ``file`` if given, or from ``settings`` otherwise. Exit if it is invalid."""
-    from zetcd.config import config_from_table, load_config  # noqa: PLC0415
-
     try:
         return (
             load_config(file, checks_place=True)
@@ -264,8 +251,6 @@ def _ignored_variables(config: Config) -> list[Problem]:
 
     Exit if the environment requires encryption but ``config`` does not.
     """
-    from zetcd.commands.encryption_variables import ignored_variables  # noqa: PLC0415
-
     try:
         return ignored_variables(config, os.environ)
     except ConfigError as error:

@@ -6,13 +6,15 @@ import sys
 
 import click
 
+from zetcd.commands.lean_start import import_now
 from zetcd.common.extras import install_command
 from zetcd.errors import ExitCode
+lazy from zetcd.config.rules import parse_time
+lazy from zetcd.operator.effects.loop import run
+lazy from zetcd.operator.world import Timeouts
 
 
 def _seconds(_context: click.Context, _option: click.Parameter, text: str) -> float:
-    from zetcd.config.rules import parse_time  # noqa: PLC0415 - `zetcd --help` must answer at once
-
     try:
         seconds = parse_time(text)
     except ValueError:
@@ -71,13 +73,11 @@ def operator_command(namespace: str, image_repository: str, **waits: float) -> N
     runs until it receives SIGTERM or SIGINT.
     """
     try:
-        from zetcd.operator.effects.loop import run  # noqa: PLC0415 - needs the extra
+        import_now(run)
     except ModuleNotFoundError as error:
         click.echo(
             f"zetcd operator requires {error.name}; install it with: {install_command('operator')}",
             err=True,
         )
         sys.exit(ExitCode.FAILED)
-    from zetcd.operator.world import Timeouts  # noqa: PLC0415
-
     sys.exit(run(namespace, image_repository, Timeouts(**waits)))

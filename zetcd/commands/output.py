@@ -8,6 +8,7 @@ from __future__ import annotations
 import io
 import os
 import sys
+lazy from select import select
 
 
 class _WholeWrites(io.FileIO):
@@ -16,8 +17,6 @@ class _WholeWrites(io.FileIO):
         while rest:
             count = super().write(rest)
             if count is None:
-                from select import select  # noqa: PLC0415 - rarely needed
-
                 select([], [self], [])
             rest = rest[count or 0 :]
         return len(data)

@@ -3,11 +3,11 @@
 from __future__ import annotations
 
 import sys
-from typing import TYPE_CHECKING, Self
+from typing import Self
 
-if TYPE_CHECKING:
-    from rich.progress import Progress as ProgressBar
-    from rich.progress import TaskID
+lazy from rich.console import Console
+lazy from rich.progress import Progress as ProgressBar
+lazy from rich.progress import TaskID
 
 
 class ProgressBars:
@@ -19,9 +19,6 @@ class ProgressBars:
 
     def __enter__(self) -> Self:
         if sys.stderr and sys.stderr.isatty():
-            from rich.console import Console  # noqa: PLC0415
-            from rich.progress import Progress as ProgressBar  # noqa: PLC0415
-
             self._bar = ProgressBar(console=Console(stderr=True), transient=True)
             self._bar.start()
         return self

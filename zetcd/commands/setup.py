@@ -8,15 +8,20 @@ from collections.abc import Callable, Iterator
 from contextlib import contextmanager
 from functools import partial, wraps
 from pathlib import Path
-from typing import TYPE_CHECKING, Final
+from typing import Final
 
 import click
 
 from zetcd.commands.backup import options
-
-if TYPE_CHECKING:
-    from zetcd.setup.host import Host
-    from zetcd.setup.member_config import MemberAddress
+lazy from zetcd.setup import found, rotate
+lazy from zetcd.setup.grant import Grant, grant
+lazy from zetcd.setup.host import Host, HostBusy
+lazy from zetcd.setup.join import join
+lazy from zetcd.setup.member_config import MemberAddress
+lazy from zetcd.setup.report import SetupError
+lazy from zetcd.setup.rotate import renew
+lazy from zetcd.setup.secret import Stage
+lazy from zetcd.setup.standby.region import Primary
 
 _DIRECTORY: Final = click.Path(path_type=Path, file_okay=False)
 DIR_OPTION: Final = click.option(
@@ -30,9 +35,6 @@ DIR_OPTION: Final = click.option(
 @contextmanager
 def on_host(directory: Path | None, *, is_dry_run: bool = False) -> Iterator[Host]:
     """Yield the local `Host`. If an error occurs, print it and exit with the corresponding code."""
-    from zetcd.setup.host import Host  # noqa: PLC0415
-    from zetcd.setup.report import SetupError  # noqa: PLC0415
-
     try:
         with options.exit_on_error(), options.require_age():
             yield Host.of(directory, is_dry_run=is_dry_run)
@@ -78,8 +80,6 @@ def _for_new_member(command: Callable[..., None]) -> Callable[..., None]:
         dry_run: bool,
         **more: object,
     ) -> None:
-        from zetcd.setup.member_config import MemberAddress  # noqa: PLC0415
-
         with on_host(directory, is_dry_run=dry_run) as host, host.locked():
             command(host, MemberAddress(name, address.lower(), port or 0), **more)
 
@@ -126,9 +126,6 @@ def init_command(
     recovery.secret file. Store that file somewhere separate from the cluster. If the command is interrupted, run it
     again.
     """
-    from zetcd.setup import found  # noqa: PLC0415
-    from zetcd.setup.standby.region import Primary  # noqa: PLC0415
-
     if restore is not None and standby is not None:
         raise click.UsageError("--restore and --standby cannot be used together")
     if restore is not None:
@@ -159,8 +156,6 @@ def join_command(host: Host, place: MemberAddress, secret_file: Path, replace: s
 
     SECRET_FILE is a copy of the join.secret file from any existing member. If the command is interrupted, run it again.
     """
-    from zetcd.setup.join import join  # noqa: PLC0415
-
     join(host, place, secret_file, replace)
 
 
@@ -205,8 +200,6 @@ def grant_command(  # noqa: PLR0913 - one for each option
     if admin == (prefix is not None) or (admin and read_only):
         raise click.UsageError("specify either --prefix, optionally with --read-only, or --admin")
     with on_host(directory) as host:
-        from zetcd.setup.grant import Grant, grant  # noqa: PLC0415
-
         output = (out or Path(name)).absolute()
         keys = None if prefix is None else os.fsencode(prefix)
         grant(host, Grant(name, keys, read_only, days, output))
@@ -220,9 +213,6 @@ def renew_command(directory: Path | None) -> None:
     systemd runs this command automatically once a day, and also before each start of the member.
     """
     with on_host(directory) as host:
-        from zetcd.setup.host import HostBusy  # noqa: PLC0415
-        from zetcd.setup.rotate import renew  # noqa: PLC0415
-
         try:
             with host.locked():
                 renew(host)
@@ -260,9 +250,6 @@ def rotate_command(
     if url is not None and (step != "archive" or not url):
         raise click.UsageError("--to requires a URL, and can only be used with the archive step")
     with on_host(directory) as host, host.locked():
-        from zetcd.setup import rotate  # noqa: PLC0415
-        from zetcd.setup.secret import Stage  # noqa: PLC0415
-
         if step.startswith("archive"):
             rotate.change_archive(host, url or "", only_credentials=step != "archive")
         else:

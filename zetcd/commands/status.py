@@ -8,10 +8,13 @@ from __future__ import annotations
 import sys
 from collections.abc import Sequence
 from pathlib import Path
-from typing import TYPE_CHECKING, Final
+from typing import Final
 
 import click
 import msgspec
+lazy from rich.console import Console, Group, RenderableType
+lazy from rich.markup import escape
+lazy from rich.table import Table
 
 from zetcd.commands.full_disk import full_disks
 from zetcd.commands.json_option import json_option
@@ -23,10 +26,6 @@ from zetcd.health.verdict import EXIT_CODES
 from zetcd.health.verdict.text import verdict_text
 from zetcd.supervision.node_status import ActorStatus, NodeStatus
 from zetcd.supervision.status_query import NodeReply, query_running, query_status
-
-if TYPE_CHECKING:
-    from rich.console import RenderableType
-    from rich.table import Table
 
 #: The minimum terminal width for including the actor details column in the table.
 _WIDE_COLUMNS: Final = 120
@@ -157,8 +156,6 @@ def _verdicts(replies: Sequence[NodeReply]) -> list[Verdict]:
 
 
 def _show(replies: Sequence[NodeReply], verdicts: Sequence[Verdict]) -> None:
-    from rich.console import Console  # noqa: PLC0415 - rich costs start-up time elsewhere
-
     # Use a fixed width when output is piped, so that the actor details are not truncated.
     console = Console(width=None if sys.stdout.isatty() else 160)
     for reply in replies:
@@ -207,16 +204,11 @@ def node_view(status: NodeStatus, width: int) -> RenderableType:
     """Render a node's status for a terminal that is ``width`` columns wide."""
     if width >= _WIDE_COLUMNS:
         return node_table(status)
-    from rich.console import Group  # noqa: PLC0415 - rich costs start-up time elsewhere
-
     return Group(node_table(status, is_narrow=True), _facts(status), "")
 
 
 def node_table(status: NodeStatus, *, is_narrow: bool = False) -> Table:
     """Return a table of a node's processes. The narrow layout omits borders and actor details."""
-    from rich.markup import escape  # noqa: PLC0415 - as above
-    from rich.table import Table  # noqa: PLC0415
-
     title = (
         f"{status.name}  {status.state}  {status.role or 'no role'}  term {status.term}  "
         f"member {status.member_id}  leader {status.leader or 'none'}  "
@@ -252,9 +244,6 @@ def _archive_line(status: NodeStatus) -> str:
 
 def _facts(status: NodeStatus) -> Table:
     """Format the key=value pairs that each actor reports, wrapping lines only between pairs."""
-    from rich.markup import escape  # noqa: PLC0415 - as above
-    from rich.table import Table  # noqa: PLC0415
-
     table = Table.grid(padding=(0, 1, 0, 0))
     table.add_column(no_wrap=True)
     table.add_column(overflow="fold")

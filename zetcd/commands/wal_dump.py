@@ -9,20 +9,30 @@ from __future__ import annotations
 from collections.abc import Iterator
 from dataclasses import dataclass, field
 from pathlib import Path
-from typing import TYPE_CHECKING, Final
+from typing import Final
 
 import click
+lazy import msgspec
 
 from zetcd.commands.json_option import json_option
 from zetcd.errors import ExitCode, WalCorruption
-
-if TYPE_CHECKING:
-    # At run time, these are imported lazily so that `zetcd --help` does not load the log reader.
-    from zetcd.core.wal.log_index import LogIndex
-    from zetcd.core.wal.record import Record
-    from zetcd.core.wal.segment import SegmentHeader
-    from zetcd.messages.raft import LogEntry
-    from zetcd.runtime.files.log_scan import BatchFound, LogScan, SegmentEnd
+lazy from zetcd.common.keys.encryption import key_name, key_of
+lazy from zetcd.core.wal.log_index import Location, LogIndex
+lazy from zetcd.core.wal.record import (
+    CheckpointRecord,
+    EntriesRecord,
+    HardStateRecord,
+    LogIdRecord,
+    Record,
+)
+lazy from zetcd.core.wal.segment import SegmentHeader
+lazy from zetcd.messages.codec import DECODE_ERRORS, decoder_of
+lazy from zetcd.messages.node import RawProposalBatch
+lazy from zetcd.messages.raft import ConfChange, EntryType, LogEntry
+lazy from zetcd.offline.check.log_check import synced_offset
+lazy from zetcd.runtime.files.durable import OSFileSystem
+lazy from zetcd.runtime.files.log_recovery import refuse_lost_end
+lazy from zetcd.runtime.files.log_scan import BatchFound, Gap, LogScan, SegmentBegin, SegmentEnd
 
 _COLUMNS: Final = "{offset:>10} {batch:>8}  {kind:<10} {what}"
 
@@ -48,8 +58,6 @@ class Row:
 
     def json(self) -> str:
         """Format the row as a JSON object."""
-        import msgspec  # noqa: PLC0415 - see the top
-
         place = {"offset": self.offset, "batch": self.batch} if self.batch else {}
         return msgspec.json.encode({"kind": self.kind, **place, **self.facts}).decode()
 
@@ -101,9 +109,6 @@ def dump_rows(directory: str, *, with_entries: bool) -> Iterator[Row]:
         WalCorruption: the log is corrupt. All rows up to the point of corruption are yielded first.
         OSError: the log cannot be read, or does not exist.
     """
-    from zetcd.runtime.files.durable import OSFileSystem  # noqa: PLC0415 - see the top
-    from zetcd.runtime.files.log_scan import Gap, LogScan, SegmentBegin, SegmentEnd  # noqa: PLC0415
-
     scan = LogScan(OSFileSystem(), directory, may_grow=True)
     replay = _Replay(scan)
     for event in scan.events():
@@ -133,9 +138,6 @@ class _Replay:
 
     def begin(self, header: SegmentHeader) -> None:
         """Start replaying the next segment."""
-        from zetcd.core.wal.log_index import LogIndex  # noqa: PLC0415 - see the top
-        from zetcd.offline.check.log_check import synced_offset  # noqa: PLC0415
-
         # Read the offset before the batches, because a running member may still be appending to the segment.
         self._synced_offset = synced_offset(self._scan, header)
         if self._index is None:
@@ -147,8 +149,6 @@ class _Replay:
 
     def take(self, found: BatchFound) -> None:
         """Replay a batch."""
-        from zetcd.core.wal.log_index import Location  # noqa: PLC0415 - see the top
-
         assert self._index is not None, "a batch must belong to a segment"
         header = found.batch.header
         location = Location(self._segment, header.offset)
@@ -162,8 +162,6 @@ class _Replay:
 
     def finish(self, end: SegmentEnd) -> None:
         """Verify that the segment still has everything that the member had synced."""
-        from zetcd.runtime.files.log_recovery import refuse_lost_end  # noqa: PLC0415 - see the top
-
         refuse_lost_end(self._scan, end, self._synced_offset)
         self._end = end
 
@@ -218,8 +216,6 @@ def _segment_row(header: SegmentHeader) -> Row:
 
 
 def _record_rows(record: Record, offset: int, batch: int, with_entries: bool) -> Iterator[Row]:
-    from zetcd.core.wal.record import CheckpointRecord, EntriesRecord, HardStateRecord, LogIdRecord  # noqa: PLC0415
-
     facts: dict[str, int | str]
     if isinstance(record, EntriesRecord):
         facts = {
@@ -262,11 +258,6 @@ def _record_rows(record: Record, offset: int, batch: int, with_entries: bool) ->
 
 def _entry_facts(entry: LogEntry) -> dict[str, int | str]:
     """Return a log entry's metadata, without exposing any client data."""
-    from zetcd.common.keys.encryption import key_name, key_of  # noqa: PLC0415 - see the top
-    from zetcd.messages.codec import DECODE_ERRORS, decoder_of  # noqa: PLC0415
-    from zetcd.messages.node import RawProposalBatch  # noqa: PLC0415
-    from zetcd.messages.raft import ConfChange, EntryType  # noqa: PLC0415
-
     facts: dict[str, int | str] = {
         "index": entry.index,
         "term": entry.term,

@@ -28,6 +28,7 @@ from zetcd.setup.member_config import edited_config, listen_address, member_addr
 from zetcd.setup.report import SetupError, print_line
 from zetcd.setup.secret import ClusterSecret, own_secret
 from zetcd.supervision.status_query import query_status
+lazy from zetcd.setup import recovery
 
 #: How long the members may take to start, find each other and elect a leader.
 _TIMEOUT_SECONDS: Final = 120.0
@@ -156,14 +157,14 @@ def _client_url(peer_url: str) -> str:
 
 def _update_files(host: Host, config: Config, urls: Mapping[str, str]) -> ClusterSecret:
     """Update the files of a machine that ``init`` or ``join`` has set up."""
-    from zetcd.setup import recovery  # noqa: PLC0415 - other machines may lack the backup extra
-
+    # The import needs the backup extra, and must fail before any file has changed.
+    record_endpoint = recovery.record_endpoint
     endpoints = dict.fromkeys([*config.advertise_client_urls, *map(_client_url, urls.values())])
     secret = replace(own_secret(host), endpoints=tuple(endpoints))
     secret.save(host)
     renew_certificates(host, secret, config, time.time())
     try:
-        recovery.record_endpoint(host, secret, config.advertise_client_urls[0])
+        record_endpoint(host, secret, config.advertise_client_urls[0])
     except (ZetcdError, OSError) as error:
         print_line(
             f"Warning: the archive cannot be reached ({error}). Run this command again when it can."

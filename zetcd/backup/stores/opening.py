@@ -11,6 +11,7 @@ from zetcd.backup.stores.directory import DirectoryStore, is_directory
 from zetcd.backup.stores.object_store import ObjectStore
 from zetcd.common.extras import install_command
 from zetcd.errors import InvalidArgument
+lazy from zetcd.backup.stores.cloud import CloudStore
 
 _CLOUDS: Final = ("s3", "gs", "az")
 
@@ -70,11 +71,10 @@ def _cloud(url: str, field: str, *, may_ask_metadata: bool, caller_retries: bool
             "credentials in environment variables"
         )
     try:
-        from zetcd.backup.stores.cloud import CloudStore  # noqa: PLC0415 - obstore is optional
+        return CloudStore(url, may_ask_metadata=may_ask_metadata, caller_retries=caller_retries)
     except ModuleNotFoundError as error:
         if error.name != "obstore":
             raise
         raise InvalidArgument(
             f"{parts.scheme}:// requires the obstore package: {install_command('backup')}"
         ) from None
-    return CloudStore(url, may_ask_metadata=may_ask_metadata, caller_retries=caller_retries)

@@ -9,6 +9,7 @@ from typing import Final
 import click
 
 from zetcd.commands.json_option import json_option
+lazy from zetcd.commands.bench.running import Plan, run_bench
 
 _SECONDS_MIN, _SECONDS_MAX = 0.1, 60.0
 _DELAY_MS_MAX: Final = 1_000
@@ -74,6 +75,4 @@ def bench_command(
     """
     for name in [each for each in os.environ if each.startswith(_IGNORED_VARIABLES)]:
         del os.environ[name]
-    from zetcd.commands.bench.running import Plan, run_bench  # noqa: PLC0415 - see the module's docstring
-
     run_bench(Plan(directory.resolve(), etcd, delays, seconds, beside_members), is_json=is_json)

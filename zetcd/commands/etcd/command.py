@@ -6,7 +6,8 @@ import os
 
 import click
 
-from zetcd.commands.lean_start import collector_paused, import_structlog_without_rich
+from zetcd.commands.lean_start import collector_paused, import_now, import_structlog_without_rich
+lazy from zetcd.commands.etcd.running import run_as_etcd
 
 
 class _RawArgsCommand(click.Command):
@@ -29,6 +30,5 @@ def etcd_command(arguments: tuple[str, ...]) -> None:
     """
     with collector_paused():
         import_structlog_without_rich()
-        from zetcd.commands.etcd.running import run_as_etcd  # noqa: PLC0415 - `zetcd --help` answers at once
-
+        import_now(run_as_etcd)
     run_as_etcd(arguments, os.environ)

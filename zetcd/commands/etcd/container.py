@@ -9,9 +9,11 @@ from collections.abc import Sequence
 from pathlib import Path
 from typing import NoReturn
 
-from zetcd.commands.lean_start import collector_paused, import_structlog_without_rich
+from zetcd.commands.lean_start import collector_paused, import_now, import_structlog_without_rich
 from zetcd.runtime.processes.core_files import forbid_core_files
 from zetcd.runtime.processes.stop_signals import exit_on_sigterm
+lazy from zetcd.commands.etcd import bitnami, running, volumes
+lazy from zetcd.commands.etcd.root_password import require_password
 
 
 def main(arguments: Sequence[str]) -> NoReturn:
@@ -20,8 +22,7 @@ def main(arguments: Sequence[str]) -> NoReturn:
     forbid_core_files()
     with collector_paused():
         import_structlog_without_rich()
-        from zetcd.commands.etcd import bitnami, running, volumes  # noqa: PLC0415 - after the line above
-
+        import_now(bitnami, running, volumes)
     settings, rest = running.read_arguments(arguments)
     with running.exit_if_invalid():
         found = bitnami.read_variables(os.environ)
@@ -35,8 +36,6 @@ def main(arguments: Sequence[str]) -> NoReturn:
         if found.is_bitnami:
             bitnami.check_cluster_variables(settings, config, found.environment)
     if found.password:
-        from zetcd.commands.etcd.root_password import require_password  # noqa: PLC0415 - loads the client
-
         require_password(config, settings, found.password)
         # A blocked signal stays pending until the new process can handle it.
         signal.pthread_sigmask(signal.SIG_BLOCK, [signal.SIGTERM])

@@ -18,6 +18,8 @@ from zetcd.config.loading import contains_log
 from zetcd.errors import InvalidArgument
 from zetcd.runtime.files.durable import OSFileSystem
 from zetcd.runtime.files.etcd_files import refuse_etcd_data
+lazy from zetcd.offline.check.member_lock import MemberPaths
+lazy from zetcd.offline.lone_member import force_single_member
 
 _DONE: Final = Path("member") / "new-cluster-forced"
 
@@ -29,10 +31,6 @@ def force_new_cluster(config: Config) -> None:
         InvalidArgument: the data directory does not contain any member data.
         ZetcdError, OSError: see `force_single_member`.
     """
-    # Every start imports this module, but few need the offline tools.
-    from zetcd.offline.check.member_lock import MemberPaths  # noqa: PLC0415
-    from zetcd.offline.lone_member import force_single_member  # noqa: PLC0415
-
     log = structlog.get_logger()
     if not contains_log(config.wal_dir):
         refuse_etcd_data(config)

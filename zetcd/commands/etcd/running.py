@@ -36,7 +36,7 @@ from zetcd.commands.etcd.flags import (
 )
 from zetcd.commands.etcd.settings import LauncherError, Settings
 from zetcd.commands.etcd.translation import translate
-from zetcd.commands.lean_start import collector_paused
+from zetcd.commands.lean_start import collector_paused, import_now
 from zetcd.common.go_text import os_error_text
 from zetcd.common.keys.encryption import KEY_FILE_VARIABLE
 from zetcd.common.presence import exists
@@ -47,6 +47,9 @@ from zetcd.config.certificate_checks import check_default_urls
 from zetcd.config.loading import contains_log, read_text, refuse_wrong_place
 from zetcd.errors import ExitCode, require_asserts
 from zetcd.telemetry import log as telemetry
+lazy from zetcd.commands.etcd.config_file import read_config_file
+lazy from zetcd.commands.etcd.new_cluster import force_new_cluster, remove_marker
+lazy from zetcd.commands.supervise import run_node
 
 #: The exit codes used by etcd.
 _FAILED: Final = 1
@@ -184,8 +187,6 @@ def with_all_sources(
         raise LauncherError(f'"{rest[0]}" is not a valid flag')
     file = settings.given.get("config-file") or environment.get(variable_of("config-file"))
     if file:
-        from zetcd.commands.etcd.config_file import read_config_file  # noqa: PLC0415 - loads PyYAML
-
         try:
             text = read_text(Path(str(file)))
         except NotUtf8 as error:
@@ -212,11 +213,8 @@ def with_all_sources(
 
 def run_member(config: Config, settings: Settings, environment: Mapping[str, str]) -> NoReturn:
     """Run the member, and then exit the process with the same status as etcd."""
-    # Import these lazily, so that help and usage errors are printed quickly.
     with collector_paused():
-        from zetcd.commands.etcd.new_cluster import force_new_cluster, remove_marker  # noqa: PLC0415
-        from zetcd.commands.supervise import run_node  # noqa: PLC0415
-
+        import_now(force_new_cluster, remove_marker, run_node)
     prepare = force_new_cluster if settings.value("force-new-cluster") else remove_marker
     ending = run_node(
         config,

@@ -6,6 +6,7 @@ import sys
 from typing import Final
 
 import click
+lazy from click.shell_completion import get_completion_class
 
 from zetcd import __version__
 from zetcd.commands.zetcdctl.cli import command, emit, global_options
@@ -66,8 +67,6 @@ def completion(arguments: tuple[str, ...]) -> None:
 
     To enable completion, source the script in your shell.
     """
-    from click.shell_completion import get_completion_class  # noqa: PLC0415 - needed here only
-
     if len(arguments) != 1:
         raise bad_arguments(
             f"completion command requires exactly one argument, which must be one of: {', '.join(_SHELLS)}"

@@ -6,11 +6,9 @@ counts as unset.
 
 from __future__ import annotations
 
-from zetcd.commands.flag_parser import DURATION, INTEGER, LIST, REFUSED, SWITCH, CommandLine, Flag
+lazy from collections.abc import Container, Mapping
 
-TYPE_CHECKING = False
-if TYPE_CHECKING:
-    from collections.abc import Container, Mapping
+from zetcd.commands.flag_parser import DURATION, INTEGER, LIST, REFUSED, SWITCH, CommandLine, Flag
 
 #: The help text of each global flag.
 GLOBAL_FLAGS = {

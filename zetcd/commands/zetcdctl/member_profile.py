@@ -6,13 +6,10 @@ For root on a machine that was set up by ``zetcd init``, the defaults are the lo
 from __future__ import annotations
 
 import sys
+lazy from typing import Final
 
 from zetcd.common.saved_text import NotUtf8, plain_text
-
-TYPE_CHECKING = False
-if TYPE_CHECKING:
-    from typing import Final
-
+lazy from zetcd.common.environment_file import assignments
 
 #: Only root can read this file.
 PROFILE: Final = "/etc/zetcd/root.env"
@@ -31,8 +28,6 @@ def member_profile(path: str = PROFILE) -> dict[str, str]:
     try:
         with open(path, "rb") as file:  # noqa: PTH123 - a quick get does not load pathlib
             lines = plain_text(file.read(), path).split("\n")
-        from zetcd.common.environment_file import assignments  # noqa: PLC0415 - nor re and typing
-
         # Each line is parsed alone, so that an unmatched quote is harmless.
         variables = {}
         for line in lines:

@@ -9,14 +9,11 @@ from __future__ import annotations
 import os
 import re
 from collections.abc import Mapping, Sequence
+lazy from typing import Final
 
 from zetcd.commands.flag_parser import DURATION, SWITCH, Flag, first_word, parse
 from zetcd.commands.zetcdctl.global_flags import GLOBAL_FLAGS, from_variables
 from zetcd.commands.zetcdctl.member_profile import is_named_etcdctl, member_profile
-
-TYPE_CHECKING = False
-if TYPE_CHECKING:
-    from typing import Final
 
 _TLS: Final = ("cacert", "cert", "key")
 _TIMEOUTS: Final = ("dial-timeout", "command-timeout")

@@ -10,14 +10,13 @@ from __future__ import annotations
 
 import sys
 from collections.abc import Mapping, Sequence
+lazy from typing import Final
 
 from zetcd.commands.output import emit
 from zetcd.commands.zetcdctl.exits import Exit
 from zetcd.commands.zetcdctl.quick_arguments import QuickCommand
-
-TYPE_CHECKING = False
-if TYPE_CHECKING:
-    from typing import Final
+lazy from zetcd.commands.zetcdctl.quick_grpc import QuickClient
+lazy from zetcd.commands.zetcdctl.quick_native import read
 
 #: The timeout for each step of the native protocol. If the member takes longer, the command falls back to the full
 #: client, which supports failover.
@@ -46,12 +45,8 @@ def quick_get(arguments: Sequence[str], environment: Mapping[str, str]) -> int |
 def _lines(command: QuickCommand) -> list[bytes]:
     """Return the lines to print. Only the module for the command's protocol is imported."""
     if command.scheme == "tcp":
-        from zetcd.commands.zetcdctl.quick_native import read  # noqa: PLC0415
-
         pair = read(*command.addresses[0], command.key, TIMEOUT_SECONDS)
     else:
-        from zetcd.commands.zetcdctl.quick_grpc import QuickClient  # noqa: PLC0415
-
         client = QuickClient(command, GRPC_SECONDS)
         if command.is_health:
             return [client.health(*address, name) for name, address in command.names.items()]

@@ -11,14 +11,13 @@ import os
 import socket
 import time
 from contextlib import suppress
+lazy from ssl import SSLContext
+lazy from typing import Final
 
 from zetcd import __version__
 from zetcd.commands.zetcdctl.quick_arguments import QuickCommand, needs_lookup
-
-TYPE_CHECKING = False
-if TYPE_CHECKING:
-    from ssl import SSLContext
-    from typing import Final
+lazy from zetcd.commands.zetcdctl.secrecy import hide_secrets
+lazy from zetcd.common.client_tls import client_context
 
 _DATA, _HEADERS, _SETTINGS, _PING, _WINDOW_UPDATE = 0, 1, 4, 6, 8
 _ACK, _END_STREAM, _END_HEADERS = 1, 1, 4
@@ -140,9 +139,6 @@ class QuickClient:
 
 def _tls_context(ca_file: str, cert_file: str, key_file: str) -> SSLContext:
     """Load the files like the regular client, provided that it can load them again after a fallback."""
-    from zetcd.commands.zetcdctl.secrecy import hide_secrets  # noqa: PLC0415 - only TLS needs them
-    from zetcd.common.client_tls import client_context  # noqa: PLC0415
-
     is_repeatable = all(map(os.path.isfile, filter(None, (ca_file, cert_file, key_file))))
     if not is_repeatable or not ca_file or bool(cert_file) != bool(key_file):
         raise ValueError("a file is missing, or is a pipe")

@@ -4,12 +4,9 @@ from __future__ import annotations
 
 import socket
 import struct
+lazy from typing import BinaryIO, Final
 
 from zetcd import __version__
-
-TYPE_CHECKING = False
-if TYPE_CHECKING:
-    from typing import BinaryIO, Final
 
 type _Value = int | bytes | list[_Value]
 

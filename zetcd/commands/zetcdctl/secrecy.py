@@ -8,10 +8,9 @@ from __future__ import annotations
 import ctypes
 import sys
 from collections.abc import Sequence
+lazy from typing import Final
 
-TYPE_CHECKING = False
-if TYPE_CHECKING:
-    from typing import Final
+lazy from zetcd.common.process_list import show_command_line
 
 _SECRET_FLAGS: Final = frozenset(
     {"--user", "--password", "--auth-jwt-token", "--dest-user", "--dest-password"}
@@ -24,8 +23,6 @@ def hide_secrets(arguments: Sequence[str]) -> None:
     """Disable core dumps, and hide the process's command line if ``arguments`` might contain a secret."""
     if sys.platform == "linux":
         if any(map(_may_contain_secret, arguments)):
-            from zetcd.common.process_list import show_command_line  # noqa: PLC0415 - it is slow
-
             show_command_line(_PROCESS_TITLE)
         ctypes.CDLL(None).prctl(_PR_SET_DUMPABLE, ctypes.c_ulong(0))
 

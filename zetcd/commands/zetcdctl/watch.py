@@ -10,6 +10,7 @@ import subprocess
 import sys
 from collections.abc import Iterator
 from dataclasses import dataclass, field
+from select import select
 from typing import Final, TypedDict, Unpack, cast
 
 import click
@@ -158,8 +159,6 @@ def _interact(cli: Cli) -> None:
 
 def _lines(cli: Cli, watchings: list[ActiveWatch]) -> Iterator[str]:
     """Yield lines from stdin as they arrive, printing watch responses while waiting for input."""
-    from select import select  # noqa: PLC0415 - needed here only
-
     pending = b""
     descriptor = sys.stdin.fileno()
     while True:

@@ -3,11 +3,13 @@
 from __future__ import annotations
 
 import errno
+import runpy
 import sys
 from pathlib import Path
 
 import pytest
 
+from zetcd.backup.stores import opening
 from zetcd.backup.stores.opening import open_store
 from zetcd.errors import InvalidArgument
 
@@ -51,5 +53,7 @@ def test_an_archive_that_cannot_be_examined_is_not_called_missing(tmp_path: Path
 def test_what_has_to_be_installed_is_named(monkeypatch: pytest.MonkeyPatch) -> None:
     monkeypatch.setitem(sys.modules, "obstore", None)
     monkeypatch.delitem(sys.modules, "zetcd.backup.stores.cloud", raising=False)
+    # A fresh copy of the module, because other tests have already resolved its lazy import.
+    fresh = runpy.run_path(opening.__file__)
     with pytest.raises(InvalidArgument, match=r"/python\S* -m pip install 'zetcd\[backup\]'"):
-        open_store("s3://bucket/prod", "--to")
+        fresh["open_store"]("s3://bucket/prod", "--to")
