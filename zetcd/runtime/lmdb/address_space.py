@@ -16,6 +16,7 @@ from pathlib import Path
 from typing import Final, TypedDict, Unpack
 
 import lmdb
+import lmdb._envid  # The first `lmdb.open` would otherwise read this module from a disk that may be stalled.
 
 from zetcd.errors import ConfigError
 from zetcd.runtime.lmdb.file_names import TABLES_NAME
