@@ -28,6 +28,7 @@ RELEASES: Final = {
     "0.10.0": "9914aed5",
     "0.11.0": "19b8367a",
     "0.12.0": "24c0792b",
+    "0.13.0": "73cc8eab",
 }
 PREVIOUS_RELEASE: Final = list(RELEASES)[-1]
 #: The releases from before the current data formats.
