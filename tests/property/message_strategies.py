@@ -11,6 +11,7 @@ from typing import Annotated, Any, Union, get_args, get_origin, get_type_hints
 import msgspec
 from hypothesis import strategies as st
 
+from zetcd.common.scalars import UNSIGNED
 from zetcd.messages.base import Message
 from zetcd.messages.codec import encode
 
@@ -38,6 +39,8 @@ def strategy_of(kind: Any, depth: int = 0) -> st.SearchStrategy[Any]:
         return st.lists(items, max_size=0 if depth >= DEPTH_MAX else 3).map(tuple)
     if origin is tuple:
         return st.tuples(*(strategy_of(each, depth) for each in arguments))
+    if origin is Annotated and arguments[1] is UNSIGNED:
+        return strategy_of(int, depth)
     if origin is Annotated:
         return st.integers(arguments[1].ge, arguments[1].le)
     if origin is frozenset:

@@ -15,6 +15,7 @@ from typing import Final, TypeGuard, get_args, get_origin, get_type_hints
 
 from msgspec import Struct
 
+from zetcd.common.scalars import UNSIGNED
 from zetcd.messages.auth import AuthEnableRequest, UserAddRequest, UserChangePasswordRequest
 from zetcd.messages.base import Message
 from zetcd.messages.cluster import DowngradeResponse, Member
@@ -78,6 +79,7 @@ class Field(Struct, frozen=True):
 def fields_of(kind: type[Message]) -> tuple[Field, ...]:
     """Return the protobuf descriptions of a struct's fields, in declaration order."""
     numbers, hints = _NUMBERS.get(kind), get_type_hints(kind)
+    marked = get_type_hints(kind, include_extras=True)
     fields = []
     for position, name in enumerate(kind.__struct_fields__, 1):
         hint = hints[name]
@@ -88,12 +90,16 @@ def fields_of(kind: type[Message]) -> tuple[Field, ...]:
             get_args(hint)[0] if is_repeated or is_optional else hint,
             is_repeated,
             is_optional,
-            # Member ids are the only unsigned 64-bit numbers.
-            is_unsigned="NodeID" in str(kind.__annotations__[name]),
+            is_unsigned=_is_unsigned(marked[name]),
             is_wrapped=(kind, name) in _WRAPPED,
         )
         fields.append(field)
     return tuple(fields)
+
+
+def _is_unsigned(hint: object) -> bool:
+    """Return whether a type, or the type of its items, is marked as unsigned."""
+    return any(each is UNSIGNED or _is_unsigned(each) for each in get_args(hint))
 
 
 def is_message(hint: object) -> TypeGuard[type[Message]]:

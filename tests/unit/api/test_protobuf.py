@@ -2,11 +2,14 @@
 
 from __future__ import annotations
 
+import msgspec
 import pytest
 from google.protobuf.unknown_fields import UnknownFieldSet
 
 from zetcd.api.calls import CALLS
+from zetcd.api.fields import fields_of
 from zetcd.api.protobuf import decode, encode
+from zetcd.common.scalars import NodeID
 from zetcd.gateway.etcd import requests
 from zetcd.gateway.etcd.proto import rpc_pb2 as pb
 from zetcd.gateway.etcd.readers import READERS
@@ -205,3 +208,12 @@ def test_events_of_a_watch() -> None:
 def test_what_is_no_response_is_refused(data: bytes) -> None:
     with pytest.raises(ValueError):
         decode(LeaseGrantResponse, data)
+
+
+def test_member_ids_are_unsigned_however_their_type_is_spelled():
+    alias = NodeID
+    kind = msgspec.defstruct(
+        "Ids", [("one", alias), ("many", tuple[alias, ...]), ("lease", int)], bases=(Message,)
+    )
+    assert [each.is_unsigned for each in fields_of(kind)] == [True, True, False]
+    assert [each.name for each in fields_of(Member) if each.is_unsigned] == ["id"]
