@@ -68,7 +68,6 @@ OVERLAPPING = {
     **{f"{_OPERATOR}[{seed}]": f"{_OPERATOR}[1]" for seed in (21, 41, 61, 81)},
     f"{_SEARCH}[removal-and-elections]": f"{_SEARCH}[removal]",
     f"{_SEARCH}[founding-again]": f"{_SEARCH}[founding]",
-    f"{_SEARCH}[restore-beside-old-version]": f"{_SEARCH}[restore]",
     f"{_SEARCH}[remount-of-two]": f"{_SEARCH}[remount]",
     f"{_SEARCH}[superseded-of-five]": f"{_SEARCH}[superseded]",
     f"{_SEARCH}[promotion]": f"{_SEARCH}[removal]",

@@ -144,7 +144,7 @@ def test_a_downgrade_that_0_12_0_began_loses_nothing_and_can_be_cancelled(tmp_pa
     """0.12.0 is the last release that accepts the target 0.3. Both members convert their stores."""
     cluster = Cluster(tmp_path, 2, SETTINGS)
     earlier, today = cluster.nodes
-    earlier.environment = released.environment_of("0.12.0")
+    earlier.environment = today.environment = released.environment_of("0.12.0")
     with cluster:
         wait_upgraded(earlier)
         with client_of(cluster) as client:
@@ -154,7 +154,12 @@ def test_a_downgrade_that_0_12_0_began_loses_nothing_and_can_be_cancelled(tmp_pa
                 client.put(b"kept", large)
         code, said = downgrade(earlier, "enable", "0.3")
         assert (code, "are ready for the downgrade" in said) == (0, True), said
-        restart(earlier)
+        for node in cluster.nodes:
+            assert node.stop() == 0
+            node.environment = {}
+        for node in cluster.nodes:
+            node.start()
+        wait_until(lambda: earlier.is_serving() and today.is_serving(), "both serve")
         restart(today, loses_store=True)
         with client_of(cluster) as client:
             wait_until(

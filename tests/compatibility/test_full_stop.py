@@ -32,11 +32,16 @@ def cluster_of(release, directory, size):
     return cluster
 
 
+def finding_codes(node):
+    with Client(node.endpoint, timeout=PATIENCE_SECONDS) as client:
+        return {each.code for each in client.health().findings}
+
+
 def refuses(node, peer):
     return any(f"member {peer.name} (" in e and ADVICE in e for e in node.log().splitlines())
 
 
-@pytest.mark.parametrize("release", ["0.1.0", "0.3.0"])
+@pytest.mark.parametrize("release", ["0.1.0", "0.3.0", "0.12.0"])
 def test_a_rolling_upgrade_is_refused_and_a_full_stop_keeps_all_data(release, tmp_path):
     with cluster_of(release, tmp_path, 3) as cluster:
         first, *others = cluster.nodes
@@ -48,6 +53,7 @@ def test_a_rolling_upgrade_is_refused_and_a_full_stop_keeps_all_data(release, tm
         first.environment = {}
         first.start()
         wait_until(lambda: any(refuses(first, each) for each in others), "an old peer is named")
+        wait_until(lambda: "member-too-old" in finding_codes(first), "the verdict names the peers")
         with Client([each.endpoint for each in others], timeout=PATIENCE_SECONDS) as client:
             write_changes(client, 8_000)
             expected = contents_of(client)
@@ -71,7 +77,7 @@ def test_a_rolling_upgrade_is_refused_and_a_full_stop_keeps_all_data(release, tm
 
 
 def test_a_new_member_does_not_join_old_ones(tmp_path):
-    with cluster_of("0.3.0", tmp_path, 1) as cluster:
+    with cluster_of("0.12.0", tmp_path, 1) as cluster:
         joining = new_node(cluster, "joining")
         with client_of(cluster) as client:
             added = client.member_add([joining.peer_url], is_learner=True)
@@ -85,7 +91,7 @@ def test_a_new_member_does_not_join_old_ones(tmp_path):
 def test_an_old_member_that_is_added_gets_no_entry(tmp_path):
     with Cluster(tmp_path, 1) as cluster, client_of(cluster) as client:
         joining = new_node(cluster, "joining")
-        joining.environment = released.environment_of("0.3.0")
+        joining.environment = released.environment_of("0.12.0")
         added = client.member_add([joining.peer_url], is_learner=True)
         write_joining_config(joining, added.members)
         cluster.nodes.append(joining)

@@ -7,11 +7,9 @@ import re
 import pytest
 from playwright.sync_api import expect
 
-from tests.compatibility.record import PREVIOUS_RELEASE
 from tests.console.browser import url_of
 from tests.console.clients import zetcdctl
 from tests.integration.cluster import Cluster
-from tests.rig.systems import release, release_missing
 from zetcd.client import Client
 from zetcd.messages.kv import PutRequest, RangeRequest, TxnRequest, TxnResponse
 
@@ -41,20 +39,3 @@ def test_the_writer_is_told_from_a_busier_reader(page, tmp_path):
         client.call(TxnRequest(failure=(PutRequest(b"written/a"),)), TxnResponse)
         assert_counts(page, cluster.nodes[0], {"read/": ["7", "0"], "written/": ["0", "3"]})
         expect(page.get_by_text(re.compile("The most writes come .* written/"))).to_be_visible()
-
-
-@pytest.mark.skipif(PREVIOUS_RELEASE != "0.12.0", reason="later releases count writes")
-def test_calls_at_an_older_member_are_not_taken_for_reads(page, tmp_path):
-    if missing := release_missing(PREVIOUS_RELEASE):
-        pytest.skip(missing)
-    cluster = Cluster(tmp_path, size=2)
-    new, old = cluster.nodes
-    old.system = release(PREVIOUS_RELEASE)
-    with cluster:
-        for node, prefix in ((new, b"new/"), (old, b"old/")):
-            with Client(node.client_url, timeout=60) as client:
-                client.put(prefix, b"1")
-                client.put(b"both/", b"1")
-        assert_counts(page, new, {"new/": ["0", "1"], "old/": ["?", "?"], "both/": ["?", "1+?"]})
-        expect(page.get_by_text("members that run 0.12.0")).to_be_visible()
-        assert "members that run 0.12.0" in zetcdctl(f"--endpoints={old.client_url}", "top")

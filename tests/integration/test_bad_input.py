@@ -39,6 +39,7 @@ from zetcd.messages.client import (
 )
 from zetcd.messages.codec import encode
 from zetcd.messages.kv import CompactionRequest, RangeRequest, TxnRequest
+from zetcd.runtime.peers.checksum import seal
 
 pytestmark = pytest.mark.integration
 
@@ -297,7 +298,8 @@ def test_rubbish_on_the_peer_port_changes_nothing(node: Node, bystander: Client)
     with context, context.socket(zmq.PUSH) as stranger:
         stranger.setsockopt(zmq.LINGER, 5_000)
         stranger.connect(node.peer_url)
-        for parts in ([b""], [b"", b"x" * 1000], [b"x"] * 50, [own + b"\xc1"], [foreign]):
+        sealed = [[b"".join(seal(each, b"\x91\xc1"))] for each in (own, foreign)]
+        for parts in ([b""], [b"", b"x" * 1000], [b"x"] * 50, *sealed):
             stranger.send_multipart(parts)
     for complaint in (
         "received a malformed frame from a peer",

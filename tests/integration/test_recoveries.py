@@ -9,6 +9,7 @@ from pathlib import Path
 import pytest
 
 from tests.compatibility import released
+from tests.compatibility.record import PREVIOUS_RELEASE
 from tests.compatibility.restarts import restart
 from tests.integration.cluster import Cluster, Node, assert_same_history, client_of, wait_until
 from zetcd.client import Client
@@ -17,7 +18,6 @@ from zetcd.common.revisions import DEFAULT_BUMP
 from zetcd.errors import Compacted, LeaseNotFound
 
 pytestmark = pytest.mark.integration
-PREVIOUS = "0.12.0"
 LEASE = 7
 
 
@@ -66,8 +66,8 @@ def take_lock(client: Client) -> int:
 
 def previous_release() -> dict[str, str]:
     if not released.is_in_history():
-        pytest.skip(f"{PREVIOUS} is not in this clone's history")
-    return released.environment_of(PREVIOUS)
+        pytest.skip(f"{PREVIOUS_RELEASE} is not in this clone's history")
+    return released.environment_of(PREVIOUS_RELEASE)
 
 
 @pytest.mark.timeout(300)

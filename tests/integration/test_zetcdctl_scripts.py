@@ -323,7 +323,7 @@ def test_a_transaction_ignores_only_blank_lines_after_its_end(
     ("command", "text", "code"),
     [
         ("txn", "\nput job/limit 10", Exit.INVALID_INPUT),
-        ("txn --strict", "\nput job/limit 10000\n\n", Exit.INVALID_INPUT),
+        ("txn", "\nput job/limit 10000\n\n", Exit.INVALID_INPUT),
         ("watch -i", "", Exit.INVALID_INPUT),
         ("watch -i", "watch job/li", Exit.INVALID_INPUT),
         ("user add ada --interactive=false", "", Exit.BAD_ARGUMENTS),

@@ -26,7 +26,7 @@ ROLL_BACKS: Final = (
         (
             Edit(
                 "zetcd/actors/raft_actor.py",
-                "frame.log_version < LOG_VERSION_OF_PEERS_MIN",
+                "frame.is_too_old",
                 "False",
             ),
         ),

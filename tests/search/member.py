@@ -105,9 +105,7 @@ class Member:
 
     __slots__ = ("core", "disk", "lineage", "node_id", "read", "unsynced")
 
-    def __init__(
-        self, node_id: int, disk: Disk, lineage: str, start: int, *, is_old: bool = False
-    ) -> None:
+    def __init__(self, node_id: int, disk: Disk, lineage: str, start: int) -> None:
         """Start a member from ``disk``.
 
         ``lineage`` identifies the true origin of its data, which a real member cannot know. It is empty if the member
@@ -123,7 +121,7 @@ class Member:
             check_quorum=False,
             append_bytes_max=1,
             defers_commit_updates=True,
-            history_id=0 if is_old else 1000 * (1 + start) + disk.life.id,
+            history_id=1000 * (1 + start) + disk.life.id,
             started_ms=disk.life.id,
         )
         self.core = RawNode(options, disk.start(), _TIMEOUTS)

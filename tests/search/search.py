@@ -60,8 +60,6 @@ class Story(NamedTuple):
     #: Members whose lanes may stall, and members that may time out.
     stalls_of: tuple[int, ...] = (1, 2, 3)
     timeouts_of: tuple[int, ...] = (1, 2, 3)
-    #: Members that neither record nor announce a history id, like versions 0.1.0 and 0.2.0.
-    old_members: tuple[int, ...] = ()
     #: Whether writes may be lost because no member can tell that a disk copy is outdated. If so, only reads are
     #: checked.
     may_lose_writes: bool = False
@@ -273,8 +271,7 @@ class Search:
 
     def _start(self, new: NewDisk) -> tuple[int, tuple]:
         if new not in self._starts:
-            is_old = new.member in self._story.old_members
-            self._starts[new] = self._states.started(Member(*new, is_old=is_old))
+            self._starts[new] = self._states.started(Member(*new))
         return self._starts[new]
 
     # --- running until the cluster is quiet -----------------------------------------------------

@@ -51,7 +51,6 @@ _RESTORE = _grown(2)._replace(
     new_disks=(_restored(1, "backup"), _restored(2, "backup"), _restored(2, "other backup")),
     lost_disks=2,
 )
-_UPGRADE = _RESTORE._replace(old_members=(3,))
 _REMOUNT = _THREE._replace(proposals=(PUT,), new_disks=_lost(3), lost_disks=1, remounts=1)
 _REMOUNT_OF_TWO = _REMOUNT._replace(disks=_founders(2), new_disks=_lost(2))
 #: Member 3 has already been admitted with a new log.
@@ -101,10 +100,6 @@ STORIES = {
     "restore": (
         _RESTORE._replace(timeouts=3),
         _RESTORE._replace(stalls=1, timeouts=3),
-    ),
-    "restore-beside-old-version": (
-        _UPGRADE._replace(timeouts=3),
-        _UPGRADE._replace(stalls=1, timeouts=3),
     ),
     "remount": (
         _REMOUNT._replace(timeouts=1, heartbeats=3, remounts=2),

@@ -101,8 +101,7 @@ class Client:
     def begin(self, request: Request, node: SimulatedNode) -> Call:
         """Create the record for a call that is about to be sent."""
         reference = self.scene.reference
-        # 0.12.0 can serve from a new disk before it knows which entries are committed.
-        lacked_index = 0 if node.is_released else reference.lacked.get(node.node_id, 0)
+        lacked_index = reference.lacked.get(node.node_id, 0)
         return Call(
             request,
             node.name,

@@ -29,7 +29,6 @@ from zetcd.messages.client import (
     unpack_header,
 )
 from zetcd.messages.codec import UnionDecoder, encode
-from zetcd.messages.kv import ResponseHeader
 from zetcd.messages.watch import (
     WatchCancelRequest,
     WatchCloseRequest,
@@ -74,7 +73,6 @@ class Connection:
     def __init__(self, node: SimulatedNode) -> None:
         self.node = node
         #: Whether the member runs the previous release. Changing releases ends the connection.
-        self.is_released = node.is_released
         self._world = node.world
         port = node.ports.get(self.gateway)
         self._to_port = None if port is None else port.connect(self._arrive)
@@ -252,10 +250,6 @@ class GrpcConnection(Connection):
         messages.append(message)
         if type(request) is WatchCreateRequest:
             response = protobuf.decode(WatchResponse, message)
-            if self.is_released and response.events:
-                # The previous release reports the store's revision during a catch-up.
-                header = ResponseHeader(response.events[-1].kv.mod_revision, 0)
-                response = replace(response, header=header)
             self._tell(call_id, replace(response, sequence=len(messages)))
         elif type(request) is EtcdRequest and request.is_endless:
             self._cancel(call_id)

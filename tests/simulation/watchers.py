@@ -28,9 +28,7 @@ class _Watch:
     def __init__(self, client: Client, request: WatchCreateRequest) -> None:
         self.connection: Connection = client.connection
         call = client.begin(request, self.connection.node)
-        self.order = WatchOrder(
-            client.scene.reference, call, is_released=self.connection.is_released
-        )
+        self.order = WatchOrder(client.scene.reference, call)
         self.id = 0
         #: The number of messages and bytes received since credit was last granted.
         self._owed = self._owed_bytes = 0

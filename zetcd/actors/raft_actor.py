@@ -43,7 +43,6 @@ from zetcd.actors.repair.peer_activity import PeerActivity
 from zetcd.actors.run import ActorContext
 from zetcd.actors.state_text import facts_of
 from zetcd.common.scalars import NodeID
-from zetcd.common.version import LOG_VERSION_OF_PEERS_MIN
 from zetcd.config import Config
 from zetcd.core.raft.options import RaftStart
 from zetcd.core.raft.raw_node import RawNode
@@ -208,7 +207,6 @@ class RaftActor(Actor):
         #: The state in which the link to the leader was last seen open.
         self._leader_link = LinkState()
         self._peers = Peers(config, links, self.clock.now(), self._send_to_supervisor)
-        self._peers.await_core()
         self._started_ms = started_ms
         self._history_log = HistoryLog(config)
         self._new_log = NewLogNotice(self._peers, self.mailbox, config, self.clock.now())
@@ -422,8 +420,8 @@ class RaftActor(Actor):
                 peers.respond_to_join(frame.body, applied, now)
             elif frame.kind in (KIND_OTHER_CLUSTER, KIND_OTHER_MEMBER):
                 peers.handle_other_cluster(frame)
-            elif frame.log_version < LOG_VERSION_OF_PEERS_MIN:
-                self._versions.log_refusal(frame.sender, peers.table.table.members, now)
+            elif frame.is_too_old:
+                peers.too_old.refuse(frame.sender, peers.table.table.members, now)
             elif peers.record_contact(frame.sender, now):
                 self._metrics.received(frame.sender, len(frame.body), now)
                 self._on_frame(core, frame, now)

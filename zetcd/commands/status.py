@@ -146,7 +146,7 @@ def query_default_nodes(usual_config: Path) -> list[NodeReply]:
 def _verdicts(replies: Sequence[NodeReply]) -> list[Verdict]:
     """Return one health verdict per cluster."""
     clusters: dict[str, list[Verdict]] = {}
-    for _, status, _ in replies:
+    for status in (each.status for each in replies):
         if status is not None:
             old = f"{status.name} is running zetcd {status.version}, which does not report cluster health."
             clusters.setdefault(status.cluster_id, []).append(

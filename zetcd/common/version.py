@@ -30,8 +30,8 @@ LOG_VERSION_DIGEST: Final = 4
 LOG_VERSION_STANDBY: Final = 4
 #: The highest log version that this release supports.
 LOG_VERSION: Final = 4
-#: The lowest log version that a peer may have.
-LOG_VERSION_OF_PEERS_MIN: Final = 4
+#: The oldest release that may be a peer. It is the first whose frames have a checksum.
+PEER_RELEASE_MIN: Final = "0.13.0"
 #: The log version that a cluster uses after a downgrade.
 LOG_VERSION_PREVIOUS: Final = 3
 #: Earlier releases that use the same `LOG_VERSION`. A rollback to them has nothing to prepare.

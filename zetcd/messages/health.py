@@ -47,7 +47,7 @@ class ArchiveCondition(Message, frozen=True):
     #: of its replacement. Both are empty if there is no such cluster.
     replaced_folder: str = ""
     latest_folder: str = ""
-    #: This member's folder, or empty if it is unknown. Releases up to 0.10.0 send it only with ``replaced_folder``.
+    #: This member's folder, or empty if it is unknown.
     own_folder: str = ""
     #: Whether this member may have archived a wrong entry in ``own_folder``.
     is_suspect: bool = False
@@ -298,7 +298,7 @@ class MemberReport(Message, frozen=True):
     downgrade: DowngradeProgress | None = None
     #: Whether the member's store is too far behind the cluster to serve clients (`zetcd.health.aside`).
     is_lagging: bool = False
-    #: The time at which the report was sent, or None if the sender is running a release older than 0.5.0.
+    #: The time at which the report was sent, or None if the member is still starting.
     times: ReportTimes | None = None
     distances: tuple[Distance, ...] = ()
     #: The member's ``election-timeout`` setting.
@@ -315,6 +315,8 @@ class MemberReport(Message, frozen=True):
     has_empty_log: bool = False
     #: The peers whose messages arrive, but to which this member cannot connect.
     one_way: tuple[NodeID, ...] = ()
+    #: The peers whose messages are dropped, because their release is too old.
+    too_old: tuple[NodeID, ...] = ()
 
 
 class ClusterView(Message, frozen=True, tag=254):
@@ -331,7 +333,7 @@ class ClusterView(Message, frozen=True, tag=254):
     members: tuple[Member, ...] = ()
     #: The reports recently received from other members.
     reports: tuple[MemberReport, ...] = ()
-    #: The peers that are reachable, including those running an older release that does not send reports.
+    #: The peers that are reachable, including those whose reports have not arrived yet.
     reached: tuple[NodeID, ...] = ()
     #: The last known version of each member.
     versions: tuple[tuple[NodeID, str], ...] = ()

@@ -113,9 +113,9 @@ class PeerIntroduction(Message, frozen=True, tag=218):
     #: The sender's health report (`zetcd.actors.raft.health`). Reports are sent to every member twice per second, using
     #: this message with the URLs left empty.
     report: MemberReport | None = None
-    #: The sender's zetcd version, or empty if the sender is running a release older than 0.3.0.
+    #: The sender's zetcd version. A health report leaves it empty.
     release: str = ""
-    #: Identifies the sender's cluster history. It is None if the sender is running 0.1.0 or 0.2.0.
+    #: Identifies the sender's cluster history. A health report has none.
     greeting: Greeting | None = None
 
 

@@ -174,7 +174,7 @@ class PeerRejected(Message, frozen=True, tag=204):
     reason: str
     #: The error number from `zetcd.errors` that corresponds to the rejection, or 0 if there is none.
     error: int = 0
-    #: Identifies the sender's cluster history. It is None if the sender is running 0.1.0 or 0.2.0.
+    #: Identifies the sender's cluster history. A rejection without it is ignored.
     greeting: Greeting | None = None
 
 

@@ -360,8 +360,6 @@ class LeaderInfo(Message, frozen=True, tag=181):
     contradiction: str = ""
     #: The last index in the log, if there is no leader and the log has entries that are not known to be committed.
     unconfirmed_index: Index = 0
-    #: Whether the leader accepts proposals that are bound to its term.
-    accepts_bound: bool = False
     #: How often the connection to a leader was replaced. Messages on the old connection may have been lost.
     reconnect_count: int = 0
     #: The log index that the store must reach before the lessor can renew leases. Only the apply actor is told.

@@ -4,12 +4,12 @@ Every peer message includes the ``sender``, the recipient (``to``) and the sende
 duplicated and reordered messages, with one exception: if a `ForwardProposal` or `BoundProposal` were duplicated, its
 proposals would be appended twice. The TCP peer links can lose frames but never duplicate them.
 
-The ``stamp`` field contains the sender's history id, or its log id if no history id has been assigned yet. Releases
-0.1.0 and 0.2.0 leave this field set to 0. See `zetcd.core.raft.history`.
+The ``stamp`` field contains the sender's history id, or its log id if no history id has been assigned yet. See
+`zetcd.core.raft.history`.
 
 The ``counts_since`` field is the index at which the sender's log started to count toward the quorum. It is 0 if the
-sender is recovering or is running a release older than 0.4.0. The ``known_logs`` field contains the information that
-the sender has about each member's log. See `zetcd.core.raft.old_logs`.
+sender is recovering. The ``known_logs`` field contains the information that the sender has about each member's log.
+See `zetcd.core.raft.old_logs`.
 """
 
 from __future__ import annotations
@@ -350,7 +350,7 @@ class Heartbeat(Message, frozen=True, tag=137):
     #: it has received the leader's entry at ``admitted_index``.
     admitted_log_id: int = 0
     admitted_index: Index = 0
-    #: Whether the sender can admit recovering members to the quorum. Leaders running 0.1.0 do not support this.
+    #: Always sent as True, because a recovering member of 0.13.0 reads it.
     admits_logs: bool = False
     stamp: int = 0
     counts_since: Index = 0
@@ -358,7 +358,7 @@ class Heartbeat(Message, frozen=True, tag=137):
     #: The index of the entry that tests the voters' disks before a leadership transfer, or 0 if there is none. A
     #: receiver that lacks the entry syncs another write, and reports `HeartbeatResp.has_backlog` until it is done.
     probe_index: Index = 0
-    #: Whether the sender accepts `BoundProposal`. Releases up to 0.8.0 never set this field.
+    #: Always sent as True, because a follower of 0.13.0 sends no `BoundProposal` before it has read that.
     accepts_bound: bool = False
 
 
@@ -388,10 +388,9 @@ class HeartbeatResp(Message, frozen=True, tag=138):
     #: is needed.
     wanted_snapshot: Index = 0
     #: Whether the sender's disk is more than one heartbeat behind and the sender enforces a byte limit on that backlog.
-    #: If so, appends up to ``agreed_index`` no longer count toward the leader's limit on inflight messages. Releases
-    #: older than 0.5.0 never set this field.
+    #: If so, appends up to ``agreed_index`` no longer count toward the leader's limit on inflight messages.
     has_backlog: bool = False
-    #: The heartbeat's ``probe_index``. Releases up to 0.5.0 never set this field.
+    #: The heartbeat's ``probe_index``.
     probe_index: Index = 0
 
 
@@ -442,8 +441,6 @@ class ForwardProposal(Message, frozen=True, tag=141):
 
 class BoundProposal(ForwardProposal, frozen=True, tag=130):
     """Forwards proposals that may be appended only in ``term``, so that their sender can safely repeat lost ones.
-
-    This message has its own tag, because releases up to 0.8.0 must drop it. They would relay it to a later leader.
 
     If it is lost, the proposals are repeated after the term changes, and otherwise time out with an unknown outcome.
     """
@@ -506,10 +503,7 @@ class SnapshotFailed(Message, frozen=True, tag=146):
 
 
 class FounderQuery(Message, frozen=True, tag=147):
-    """Requests that another founder accept a new log as the sender's initial log (`zetcd.core.raft.recovery`).
-
-    Version 0.1.0 does not recognize this message and drops it with a warning.
-    """
+    """Requests that another founder accept a new log as the sender's initial log (`zetcd.core.raft.recovery`)."""
 
     sender: NodeID
     to: NodeID

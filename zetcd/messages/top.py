@@ -33,7 +33,7 @@ class Usage(Message, frozen=True):
     revisions_behind: int = 0
     #: Whether the statistics are estimates based on sampling.
     is_estimated: bool = False
-    #: The calls that ask for a change, and all others. A member that runs 0.12.0 counts its calls as neither.
+    #: The calls that ask for a change, and all others.
     writes: float = 0.0
     reads: float = 0.0
 

@@ -114,18 +114,6 @@ def _read_key(path: Path) -> authority.PrivateKey:
         ) from None
 
 
-def private_key(host: Host, path: Path, readers: FileMode) -> authority.PrivateKey:
-    """Load a private key from a file, or generate and save one if the file does not exist.
-
-    This function remains for programs that import it. Use `key_to_certify` to issue a certificate.
-    """
-    if exists(path):
-        return _read_key(path)
-    key = authority.new_key()
-    host.write(path, authority.key_pem(key).decode(), readers)
-    return key
-
-
 def client_variables(endpoints: Iterable[str], directory: Path, name: str) -> dict[str, str]:
     """Return environment variables that make etcdctl and zetcdctl use the certificate called ``name``."""
     return {

@@ -40,17 +40,8 @@ class NodeReply(NamedTuple):
     status: NodeStatus | None
     #: The reason the node did not respond.
     reason: str = ""
-
-    @property
-    def is_silent(self) -> bool:
-        """Whether the node's process exists, but did not respond."""
-        return isinstance(self, _SilentReply)
-
-
-class _SilentReply(NodeReply):
-    """The result for a silent node. A fourth field would break the programs that unpack a reply."""
-
-    __slots__ = ()
+    #: Whether the node's process exists, but did not respond.
+    is_silent: bool = False
 
 
 def query_status(
@@ -137,18 +128,19 @@ def _diagnose_timeout(name: str, path: Path, seconds: float) -> NodeReply:
         state = psutil.Process(pid).status()
     except BlockingIOError, psutil.Error:
         # Either the listen backlog is full or the process is in another container.
-        return _SilentReply(name, None, silent)
+        return NodeReply(name, None, silent, is_silent=True)
     except PermissionError:
         return NodeReply(name, None, _no_permission(path))
     except OSError:
         return NodeReply(name, None, f"not running: no process is listening on {path}")
     if state == psutil.STATUS_STOPPED:
-        return _SilentReply(
+        return NodeReply(
             name,
             None,
             f"paused by a signal: resume process {pid} and its descendants with kill -CONT",
+            is_silent=True,
         )
-    return _SilentReply(name, None, f"{silent} (process {pid}: {state})")
+    return NodeReply(name, None, f"{silent} (process {pid}: {state})", is_silent=True)
 
 
 def _no_permission(path: Path) -> str:

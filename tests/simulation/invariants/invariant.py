@@ -27,7 +27,6 @@ class Observed(Protocol):
     node_id: NodeID
     disk: MemoryFileSystem
     config: Config
-    is_released: bool
     has_lost_disk: bool
     owes: Index
 

@@ -24,8 +24,7 @@ _FILTER_OF: Final = {EventType.PUT: WatchFilter.NOPUT, EventType.DELETE: WatchFi
 class WatchOrder:
     """Compares each of a watcher's responses with the reference history."""
 
-    def __init__(self, reference: Reference, call: Call, *, is_released: bool) -> None:
-        self._is_released = is_released
+    def __init__(self, reference: Reference, call: Call) -> None:
         self._reference = reference
         self._call = call
         self._request = call.request
@@ -91,8 +90,7 @@ class WatchOrder:
         reference, revision = self._reference, event.kv.mod_revision
         if not self._request.prev_kv:
             return event.prev_kv is None
-        # The previous release omits any compacted value.
-        may_omit = self._is_released or revision == self._request.start_revision
+        may_omit = revision == self._request.start_revision
         if (
             event.prev_kv is None
             and may_omit

@@ -273,7 +273,7 @@ class Stage:
 
     def follow(self, term: int) -> None:
         """Announce a leader that accepts bound proposals."""
-        self.step_node(LeaderInfo(term, NODE + 1, Role.FOLLOWER, accepts_bound=True))
+        self.step_node(LeaderInfo(term, NODE + 1, Role.FOLLOWER))
 
     def begin_term(self, term: int, *, seconds: float = 0.0, unsent_batch_id: int = 0) -> None:
         """Announce a new leader, whose first entry is applied ``seconds`` later."""

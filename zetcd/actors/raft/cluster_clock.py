@@ -24,7 +24,7 @@ def clock_offset(view: ClusterView, before: int) -> int:
     expired tokens valid again.
     """
     if any(report.times is None for report in view.reports):
-        # A member running an older release would not apply the offset.
+        # A member that is still starting measures no offset, and so would apply none.
         return 0
     if not view.own.distances:
         return before

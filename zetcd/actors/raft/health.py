@@ -280,6 +280,7 @@ class HealthExchange:
             other_clusters=self._peers.other_clusters(now),
             has_empty_log=not status.last_index,
             one_way=self._peer_log.one_way(),
+            too_old=self._peers.too_old.current(self._peers.last_contact, now),
         )
 
     def _is_leaderless(self, follower: NodeID, now: float) -> bool:
@@ -331,7 +332,6 @@ def with_serving_state(info: LeaderInfo, core: RawNode) -> LeaderInfo:
         is_recovering=new_log is not None,
         serves_from=serves_from,
         contradiction=contradiction_of(core),
-        accepts_bound=core.leader_accepts_bound if core.term == info.term else info.accepts_bound,
     )
 
 

@@ -14,8 +14,8 @@ from zetcd.core.raft.raw_node import RawNode
 from zetcd.errors import ForeignHistory
 from zetcd.messages.raft import Greeting, History, HistoryOrigin
 
-#: How long to wait before logging a warning. If a new member runs an old version, a lagging member may briefly conclude
-#: that the newcomer belongs to a different cluster history.
+#: How long to wait before logging a warning. While a history has no id, a lagging member may briefly conclude that a
+#: new member belongs to a different one.
 _WARNING_DELAY_SECONDS: Final = 2.0
 _INTERVAL_SECONDS: Final = 30.0
 _OUTDATED: Final = (

@@ -20,6 +20,7 @@ import structlog
 from msgspec.structs import replace
 
 from zetcd import __version__
+from zetcd.actors.raft.old_peers import OldPeers
 from zetcd.actors.raft.other_clusters import OtherClusters
 from zetcd.actors.raft.stalls import Stalls
 from zetcd.common.scalars import Index, NodeID
@@ -119,6 +120,7 @@ class Peers:
                 self.table.introduce(PeerIntroduction(member_id, urls))
         #: The arrival time of the latest frame from each sender.
         self.last_contact: dict[NodeID, float] = {}
+        self.too_old = OldPeers()
         #: The ids of the removed members.
         self.removed: frozenset[NodeID] = frozenset()
         #: The latest commit update sent to each peer, in encoded form.
@@ -128,9 +130,8 @@ class Peers:
         self._next_removal_notice = now
         self._next_introduction = now + _INTRODUCTION_INTERVAL_SECONDS
         self._next_link_check = self._next_introduction
-        #: The raft core, which identifies the cluster history that this member belongs to; see `await_core`.
+        #: The raft core. Introductions and rejections wait for it, because they name this member's cluster history.
         self._core: RawNode | None = None
-        self._awaits_core = False
         #: The peers to which this member has sent its address since they last became reachable.
         self._greeted: set[NodeID] = set()
         #: The message with which this member announces its address to its peers.
@@ -143,22 +144,10 @@ class Peers:
         self._malformed_last = ""
         self._next_warning = 0.0
 
-    def await_core(self) -> None:
-        """Suppress outgoing messages until `core_started` is called.
-
-        The greeting comes from the core. Without a greeting, peers would assume that this member is running an old
-        version.
-        """
-        self._awaits_core = True
-
     def core_started(self, core: RawNode) -> None:
         """Start sending greetings, which tell the other members which cluster history ``core`` belongs to."""
         self._core = core
-        self._awaits_core = False
         self._next_link_check = 0.0
-
-    def _greeting_for(self, peer: NodeID) -> Greeting | None:
-        return None if self._core is None else self._core.greeting_for(peer)
 
     def is_same_history(self, core: RawNode, sender: NodeID, message: Message, now: float) -> bool:
         """Return whether a control message comes from the cluster history that this member belongs to.
@@ -166,10 +155,10 @@ class Peers:
         If the sender belongs to a different history, reply with a greeting that identifies this member's history.
         """
         if isinstance(message, PeerRejected):
-            return core.may_remove(message.greeting)
-        if isinstance(message, PeerIntroduction) and message.peer_urls:
-            core.handle_greeting(sender, message.greeting, is_of_cluster=True)
-            if core.is_foreign(sender) and message.greeting is not None:
+            return message.greeting is not None and core.may_remove(message.greeting)
+        if isinstance(message, PeerIntroduction) and message.greeting is not None:
+            core.step(message.greeting)
+            if core.is_foreign(sender):
                 self._greet_foreign(core.greeting_for(sender), message.peer_urls, now)
         return not core.is_foreign(sender)
 
@@ -181,8 +170,8 @@ class Peers:
             return
         if self._core is not None and isinstance(message, PeerIntroduction) and message.peer_urls:
             self._others.introduced(frame.sender, message.peer_urls)
-            if frame.kind == KIND_OTHER_CLUSTER:
-                self._core.handle_greeting(frame.sender, message.greeting, is_of_cluster=False)
+            if frame.kind == KIND_OTHER_CLUSTER and message.greeting is not None:
+                self._core.record_other_cluster(message.greeting)
 
     def _query_other_clusters(self, core: RawNode, now: float) -> None:
         """Request the member lists of callers from other clusters, and of members that may never have joined."""
@@ -371,7 +360,8 @@ class Peers:
         Receiving frames from a peer does not prove that the peer knows this member's current address. The peer may be
         using an old address that this member still listens on.
         """
-        if now < self._next_link_check or self._awaits_core:
+        core = self._core
+        if now < self._next_link_check or core is None:
             return
         self._next_link_check = now + _NEW_LINK_SECONDS
         is_due = now >= self._next_introduction
@@ -379,9 +369,9 @@ class Peers:
             self._next_introduction = now + _INTRODUCTION_INTERVAL_SECONDS
         for member in self.table.members():
             if member.id != self._node_id and self._needs_introduction(
-                member.id, now, is_due=is_due
+                core, member.id, now, is_due=is_due
             ):
-                introduction = replace(self._introduction, greeting=self._greeting_for(member.id))
+                introduction = replace(self._introduction, greeting=core.greeting_for(member.id))
                 self._links.send(member.id, encode(introduction), kind=KIND_CONTROL)
                 if introduction.logged_urls:
                     self._try_configured_urls(member, encode(introduction), now)
@@ -407,7 +397,9 @@ class Peers:
             return PeerIntroduction(self._node_id, logged, release=__version__)
         return PeerIntroduction(self._node_id, configured, logged, release=__version__)
 
-    def _needs_introduction(self, node_id: NodeID, now: float, *, is_due: bool) -> bool:
+    def _needs_introduction(
+        self, core: RawNode, node_id: NodeID, now: float, *, is_due: bool
+    ) -> bool:
         """Return whether a peer might not know this member's address.
 
         If ``is_due`` is set, an unresponsive peer is assumed not to know the address. Otherwise, its silence is
@@ -416,12 +408,7 @@ class Peers:
         is_silent = (
             is_due and now - self.last_contact.get(node_id, 0.0) >= _INTRODUCTION_INTERVAL_SECONDS
         )
-        core = self._core
-        if (
-            is_due
-            and core is not None
-            and (core.is_foreign(node_id) or core.recovery_status() is not None)
-        ):
+        if is_due and (core.is_foreign(node_id) or core.recovery_status() is not None):
             # Tell the peer which history this member belongs to, so that the peer can report why it is being rejected.
             return True
         if not self._links.is_connected(node_id):
@@ -433,11 +420,13 @@ class Peers:
 
     def _reject(self, sender: NodeID, now: float) -> None:
         member = self.table.removed(sender)
-        if member is None or now < self._next_rejection or self._awaits_core:
+        if member is None or now < self._next_rejection or self._core is None:
             return
         self._next_rejection = now + _REJECTION_INTERVAL_SECONDS
         reason = f"member {sender:016x} was removed from cluster {self._config.cluster_id():016x}"
-        rejected = PeerRejected(reason, MemberRemoved.number, greeting=self._greeting_for(sender))
+        rejected = PeerRejected(
+            reason, MemberRemoved.number, greeting=self._core.greeting_for(sender)
+        )
         urls = self._non_member_addresses(member.peer_urls, now)
         self._links.send_once(urls, sender, encode(rejected), kind=KIND_CONTROL)
 

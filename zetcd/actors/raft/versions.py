@@ -1,8 +1,8 @@
-"""Tracks peer versions, reports them to the apply actor, and names the peers whose release is too old."""
+"""Tracks peer versions, and reports them to the apply actor."""
 
 from __future__ import annotations
 
-from collections.abc import Callable, Iterable
+from collections.abc import Callable
 from typing import Final
 
 import structlog
@@ -10,16 +10,14 @@ import structlog
 import zetcd
 from zetcd.common.scalars import NodeID
 from zetcd.common.version import LOG_VERSION, first_release_with, is_release
-from zetcd.core.membership.versions import too_old
 from zetcd.messages.base import Message
-from zetcd.messages.cluster import ClusterVersion, Member
+from zetcd.messages.cluster import ClusterVersion
 from zetcd.messages.node import MemberVersion, PeerIntroduction, RunningVersions
 from zetcd.runtime.peers.links import PeerFrame
 
 #: The maximum number of senders to track. A limit is needed because anyone can send frames. The oldest sender is
 #: evicted first.
 _SENDERS_MAX: Final = 64
-_WARNING_SECONDS: Final = 10.0
 
 
 class PeerVersions:
@@ -30,18 +28,6 @@ class PeerVersions:
         self._own = MemberVersion(node_id, LOG_VERSION, zetcd.__version__)
         self._peers: dict[NodeID, MemberVersion] = {}
         self.cluster = ClusterVersion()
-        #: The senders whose refusal has been logged in the interval that ends at `_next_warning`.
-        self._refused: set[NodeID] = set()
-        self._next_warning = 0.0
-
-    def log_refusal(self, sender: NodeID, members: Iterable[Member], now: float) -> None:
-        """Log, once per interval, that the frames of ``sender`` are dropped because its release is too old."""
-        if now >= self._next_warning:
-            self._next_warning = now + _WARNING_SECONDS
-            self._refused.clear()
-        if sender not in self._refused and len(self._refused) < _SENDERS_MAX:
-            self._refused.add(sender)
-            structlog.get_logger().warning("rejected a peer", reason=too_old(sender, members))
 
     def record_version(self, frame: PeerFrame, message: Message) -> None:
         """Determine the sender's version from a frame and its decoded message, and record it."""

@@ -170,7 +170,7 @@ def _id_of(cli: Cli, text: str, error_text: str) -> int:
     except ZetcdError as error:
         if number is not None:
             raise
-        # For compatibility, use the same exit code as earlier releases, which did not accept member names.
+        # etcdctl, which accepts no names, also takes this for a bad argument.
         raise bad_arguments(
             f"cannot look up member name {quote(text)}: {error}; parsing it as an ID also failed: {error_text}"
         ) from error

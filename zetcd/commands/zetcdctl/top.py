@@ -144,10 +144,6 @@ def top_text(found: Top, rows_max: int = ROWS_MAX + 1) -> str:
         notes.append(
             "Rows marked ~ are estimated from a sample. Rows with little traffic may be missing."
         )
-    if _is_partial(found.total):
-        notes.append(
-            "? stands for calls at members that run 0.12.0, which does not tell reads from writes."
-        )
     advice = textwrap.wrap(found.writer, _TEXT_COLUMNS, break_on_hyphens=False)
     for step in filter(None, (found.load_advice, found.advice)):
         advice += textwrap.wrap(step.text, _TEXT_COLUMNS, break_on_hyphens=False)
@@ -166,25 +162,14 @@ def _name(row: Row) -> str:
     return "(others)" if name is None else printable(name) or "(none)"
 
 
-def _is_partial(row: Row) -> bool:
-    return row.reads + row.writes < row.calls
-
-
-def _share(count: int, row: Row) -> str:
-    """Format a row's reads or writes, so that an incomplete count cannot be taken for the whole."""
-    if not _is_partial(row):
-        return f"{count:,}"
-    return f"{count:,}+?" if count else "?"
-
-
 def _cells(name: str, row: Row, seconds: int) -> tuple[str, ...]:
     rate = row.calls / seconds
     return (
         name,
         f"{'~' * row.is_estimated}{row.calls:,}",
         f"{rate:,.{int(rate < 10)}f}",
-        _share(row.reads, row),
-        _share(row.writes, row),
+        f"{row.reads:,}",
+        f"{row.writes:,}",
         binary_size_text(row.received_bytes),
         binary_size_text(row.sent_bytes),
         f"{row.watchers:,}",

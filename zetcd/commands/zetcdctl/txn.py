@@ -66,8 +66,6 @@ def stdin_lines() -> Iterator[str]:
 @click.option(
     "-i", "--interactive", is_flag=True, help="prompt for each section of the transaction"
 )
-# The manual of 0.12.0 tells scripts to pass this flag.
-@click.option("--strict", is_flag=True, hidden=True, expose_value=False)
 @click.pass_obj
 def txn(cli: Cli, arguments: tuple[str, ...], *, interactive: bool) -> None:
     r"""Read a transaction from stdin and execute it atomically.

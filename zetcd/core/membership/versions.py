@@ -11,7 +11,7 @@ from collections.abc import Callable, Iterable
 
 from zetcd import __version__
 from zetcd.common.scalars import NodeID
-from zetcd.common.version import LOG_VERSION_OF_PEERS_MIN, first_release_with
+from zetcd.common.version import PEER_RELEASE_MIN, first_release_with
 from zetcd.messages.cluster import Member
 from zetcd.messages.node import MemberVersion
 from zetcd.messages.request_text import printable
@@ -48,11 +48,11 @@ def older_than(log_version: int, versions: Iterable[MemberVersion]) -> tuple[Nod
 
 
 def too_old(peer: NodeID, members: Iterable[Member]) -> str:
-    """Return the refusal of a peer whose log version is below `zetcd.common.version.LOG_VERSION_OF_PEERS_MIN`."""
+    """Return the refusal of a peer whose release is older than `zetcd.common.version.PEER_RELEASE_MIN`."""
     name = next(
         (f"{printable(each.name)} " for each in members if each.id == peer and each.name), ""
     )
     return (
-        f"member {name}({peer:016x}) runs a release before {first_release_with(LOG_VERSION_OF_PEERS_MIN)}, which "
+        f"member {name}({peer:016x}) runs a release before {PEER_RELEASE_MIN}, which "
         f"cannot share a cluster with {__version__}: stop all members, install {__version__} on each, and start them"
     )

@@ -50,7 +50,6 @@ def handle_append(r: Raft, m: Append) -> None:
     if m.known_logs is not None and not _merge_known_logs(r, m.sender, m.known_logs, m.commit):
         return
     _acknowledge_leader(r, m)
-    r.leader_accepts_bound |= m.accepts_bound
     log = r.log
     options = r.options
     backlog_max = options.unstable_bytes_max + UNSYNCED_WINDOWS * options.inflight_bytes_max
@@ -98,7 +97,6 @@ def handle_heartbeat(r: Raft, m: Heartbeat) -> None:
     if m.known_logs is not None and not _merge_known_logs(r, m.sender, m.known_logs, m.commit):
         return
     _acknowledge_leader(r, m)
-    r.leader_accepts_bound |= m.accepts_bound
     if m.admitted_log_id:
         recovery.handle_admission(r, m)
     if m.commit > r.log.last_index and not r.log_identity.is_recovering:
@@ -139,8 +137,6 @@ def handle_heartbeat(r: Raft, m: Heartbeat) -> None:
 
 def _respond_while_recovering(r: Raft, m: Heartbeat) -> None:
     """Respond to a heartbeat while recovering, reporting progress without confirming any reads."""
-    if not m.admits_logs and not recovery.follow_without_admission(r, m):
-        return
     response = HeartbeatResp(
         r.node_id,
         m.sender,

@@ -7,13 +7,12 @@ imported or forcibly recreated. Different histories can have the same cluster id
 Message stamps
     Every message is stamped with the sender's history id, or with its log id if the history has no id yet. If the stamp
     matches the receiver's history id, the message is processed. Otherwise, the message is held until the two members
-    have exchanged a `Greeting`, and is processed only if `_is_same_history` returns True. Messages from versions 0.1.0
-    and 0.2.0 have no stamp, and are accepted only if the sender is in the member list.
+    have exchanged a `Greeting`, and is processed only if `_is_same_history` returns True.
 
 Assigning the history id
     The leader assigns the history id once *every* member has responded with a log id in the current term, and records
-    those log ids in the history. This happens within milliseconds of bootstrapping a cluster or upgrading the last
-    member of an older one. The other members learn the id from a greeting. Until the id is assigned, a history is
+    those log ids in the history. This happens within milliseconds of bootstrapping a cluster or upgrading
+    one of 0.1.0 or 0.2.0. The other members learn the id from a greeting. Until the id is assigned, a history is
     identified by its founders' log ids.
 
 Conflicts
@@ -170,11 +169,10 @@ def admits(r: Raft, m: StampedMessage) -> bool:
     """
     known = r.histories
     stamp = m.stamp
-    if (stamp != known.id or not stamp) and m.sender != r.node_id:
-        if not (_is_known(r, m.sender, stamp) if stamp else accept_old_version(r, m.sender)):
-            if stamp:
-                _remember(known.pending_messages, m.sender, m)
-                greet(r, m.sender)
+    if not stamp == known.id == known.stamp and m.sender != r.node_id:
+        if not _is_known(r, m.sender, stamp):
+            _remember(known.pending_messages, m.sender, m)
+            greet(r, m.sender)
             return False
         _record_accepted(r, m)
     if known.foreign:
@@ -201,7 +199,7 @@ def _record_accepted(r: Raft, m: StampedMessage) -> None:
     known = r.histories
     if isinstance(m, (Append, Heartbeat, InstallSnapshot)):
         if is_empty(r) and m.term >= r.term:
-            greeting = known.accepted.get(m.sender) if m.stamp else None
+            greeting = known.accepted.get(m.sender)
             _adopt(r, History() if greeting is None else greeting.history)
             if greeting is not None:
                 known.accepted[m.sender] = greeting
@@ -329,35 +327,9 @@ def _has_new_id(own: Greeting, theirs: Greeting) -> bool:
     )
 
 
-def greeting_of_old_version(r: Raft, sender: NodeID) -> Greeting:
-    """Build a substitute greeting for a sender running 0.1.0 or 0.2.0, since those versions do not send one."""
-    return Greeting(sender, r.node_id, 0, History(), 0, has_begun=True, lists_receiver=True)
-
-
-def accept_old_version(r: Raft, sender: NodeID) -> bool:
-    """Return whether to accept messages from a sender whose zetcd version does not report a cluster history."""
-    theirs = greeting_of_old_version(r, sender)
-    if is_empty(r):
-        _record_older_history(r, theirs)
-        return True
-    # Also accept the sender if this member does not appear in its own member list yet, because the list must then be
-    # outdated.
-    if (
-        _is_unknown(r.histories.state.history)
-        or _is_member(r, sender)
-        or not _is_member(r, r.node_id)
-    ):
-        return True
-    record_foreign(r, theirs)
-    return False
-
-
-def may_remove(r: Raft, theirs: Greeting | None) -> bool:
-    """Return whether to trust a report that this member was removed.
-
-    ``theirs`` is the sender's greeting, or None if the sender's version does not support greetings.
-    """
-    if theirs is None or _is_same_history(greeting_for(r, theirs.sender), theirs):
+def may_remove(r: Raft, theirs: Greeting) -> bool:
+    """Return whether to trust a report that this member was removed. ``theirs`` is the sender's greeting."""
+    if _is_same_history(greeting_for(r, theirs.sender), theirs):
         return True
     own, other = r.histories.state.history, theirs.history
     if _is_unknown(own) or (not own.id and _share_a_log(own, other)):

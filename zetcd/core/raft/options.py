@@ -96,7 +96,7 @@ class RaftOptions:
     #: clients is waiting for it. This avoids waking idle followers for every commit.
     defers_commit_updates: bool = False
     #: A random id that this member assigns to the cluster history if it becomes leader before the history has one. If
-    #: this is 0, the core behaves like versions 0.1.0 and 0.2.0, which do not use history ids or message stamps.
+    #: this is 0, the core stamps no messages, as in the scenarios that test plain Raft.
     history_id: int = 0
     #: The time at which this core started, in milliseconds since the Unix epoch. If the member bootstraps a cluster,
     #: this becomes the start time of the new history.

@@ -22,7 +22,7 @@ def propose(
     """Append or forward ``proposals`` atomically. Return the reason if they are rejected, or None on success."""
     if r.leader == 0:
         return RefusalReason.NO_LEADER
-    if bound_term and (bound_term != r.term or not r.leader_accepts_bound):
+    if bound_term and bound_term != r.term:
         return RefusalReason.LEADER_CHANGED
     if not r.is_leader:
         if r.log.committed - r.log.applied > r.options.apply_lag_entries_max:

@@ -101,7 +101,6 @@ class Raft:
         "heartbeat_elapsed",
         "histories",
         "leader",
-        "leader_accepts_bound",
         "log",
         "log_identity",
         "log_reads",
@@ -149,8 +148,6 @@ class Raft:
         self.role = Role.FOLLOWER
         #: The leader of the current term, or 0 if it is unknown.
         self.leader: NodeID = 0
-        #: Whether the leader of this term has announced that it accepts `BoundProposal`.
-        self.leader_accepts_bound = False
         self.log = RaftLog(start, tail_bytes_max=options.log_tail_bytes_max)
         self.histories = HistoryTracker(options, start)
         self.persistence = Persistence(start.hard_state, start.log_identity, self.histories.state)
@@ -248,7 +245,6 @@ class Raft:
             assert term > self.term, "the term must never decrease"
             self.term = term
             self.vote = 0
-            self.leader_accepts_bound = False
             self.extra_election_ticks = 0
             self.recovery_responses.admitted_index = 0
         self.set_leader(0)
@@ -311,7 +307,6 @@ class Raft:
         self.role = Role.LEADER
         self.trace_event("became leader")
         self.set_leader(self.node_id)
-        self.leader_accepts_bound = True
         for peer in sorted((*self.conf.voters, *self.conf.learners)):
             if peer != self.node_id:
                 self.progress[peer] = self.new_progress(is_learner=peer in self.conf.learners)

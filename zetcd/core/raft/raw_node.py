@@ -171,20 +171,9 @@ class RawNode:
         r = self._raft
         r.suspicion.closed_leader = r.leader if is_closed and not r.is_leader else 0
 
-    def handle_greeting(
-        self, sender: NodeID, greeting: Greeting | None, *, is_of_cluster: bool
-    ) -> None:
-        """Process the greeting that a member sends to introduce itself.
-
-        ``greeting`` is None if the sender runs version 0.1.0 or 0.2.0.
-        """
-        r = self._raft
-        if not is_of_cluster:
-            history.record_foreign(r, greeting or history.greeting_of_old_version(r, sender))
-        elif greeting is None:
-            history.accept_old_version(r, sender)
-        else:
-            step(r, greeting)
+    def record_other_cluster(self, greeting: Greeting) -> None:
+        """Record the greeting of a node that has a different cluster id, but takes this member for one of its own."""
+        history.record_foreign(self._raft, greeting)
 
     def admits(self, offer: InstallSnapshot) -> bool:
         """Return whether an offered snapshot belongs to the same cluster history as this member's log.
@@ -334,11 +323,6 @@ class RawNode:
         return self._raft.leader
 
     @property
-    def leader_accepts_bound(self) -> bool:
-        """Whether the current leader accepts proposals that are bound to its term."""
-        return self._raft.leader_accepts_bound
-
-    @property
     def role(self) -> Role:
         return self._raft.role
 
@@ -409,7 +393,7 @@ class RawNode:
         """Return the greeting that describes this member's history to ``peer``."""
         return history.greeting_for(self._raft, peer)
 
-    def may_remove(self, greeting: Greeting | None) -> bool:
+    def may_remove(self, greeting: Greeting) -> bool:
         """Return whether to trust the sender of ``greeting`` when it reports that this member has been removed."""
         return history.may_remove(self._raft, greeting)
 

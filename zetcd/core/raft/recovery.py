@@ -44,7 +44,7 @@ from typing import TYPE_CHECKING, NamedTuple
 
 from msgspec.structs import replace
 
-from zetcd.core.raft import history, membership, old_logs, persistence, proposal, quorum
+from zetcd.core.raft import history, membership, old_logs, proposal, quorum
 from zetcd.core.raft.progress import ProgressState
 from zetcd.messages.raft import BOOTSTRAP_TERM, AppendResp, EntryType, FounderQuery, FounderResponse
 
@@ -153,7 +153,7 @@ def _query(r: Raft, founder: NodeID) -> FounderQuery:
 def _has_same_initial_state(r: Raft, m: FounderQuery) -> bool:
     """Return whether the sender's log starts from the same store contents as this member's log.
 
-    Members running version 0.2.0 report only the revision.
+    A member that 0.2.0 restored has no digest, and reports only the revision.
     """
     digest = r.histories.state.history.digest
     is_same = not digest or not m.digest or m.digest == digest
@@ -328,23 +328,6 @@ def is_treated_as_recovering(r: Raft, m: Heartbeat) -> bool:
         and m.admitted_log_id == r.log_identity.id
         and r.log.durable < m.admitted_index
     )
-
-
-def follow_without_admission(r: Raft, m: Heartbeat) -> bool:
-    """Handle a heartbeat from a leader whose version predates log admission, and return whether to follow it.
-
-    A leader running an older version waits for an acknowledgment before it sends more entries. It is safe to
-    acknowledge committed entries, because a quorum already has them.
-    """
-    if m.commit > r.log.last_index:
-        # The leader assumes that this member still has the lost entries, and would never resend them. Force an election
-        # to reset the leader's view of this member's log.
-        r.trace_event("ends a term whose leader counts on the log that was lost")
-        r.become_follower(r.term + 1, 0)
-        return False
-    acknowledged = AppendResp(r.node_id, m.sender, r.term, r.log.committed)
-    persistence.send_accepted(r, acknowledged)
-    return True
 
 
 def agreed_index(r: Raft) -> Index:

@@ -9,8 +9,7 @@ entries and track membership changes. However, it sends nothing to the apply act
     makes a checkpoint, if its newest is older
     InstallSnapshot at 900   ────────────────────►  fetches it; apply loads it, and continues with entry 901
 
-The leader does not change the member's `Progress`, so log replication continues during the transfer. Leaders running
-version 0.3.0 do not offer snapshots for this purpose.
+The leader does not change the member's `Progress`, so log replication continues during the transfer.
 
 A member whose log may hold a wrong entry uses the same exchange (`zetcd.actors.repair.suspect_log`), but ignores offers
 until a comparison has confirmed the sender's store at or after the snapshot's index.

@@ -11,8 +11,6 @@ disk. Heartbeats therefore announce the probe, and a follower that lacks it test
                               ◄───────────────────  HeartbeatResp has_backlog=True
     Heartbeat probe_index=900 ───────────────────►  the write has been synced
                               ◄───────────────────  HeartbeatResp has_backlog=False
-
-Releases up to 0.5.0 ignore the announcement, so their disks are assumed to work unless they report a backlog.
 """
 
 from __future__ import annotations

@@ -207,10 +207,6 @@ class ReadinessGate:
     def is_primary(self) -> bool:
         return self.serving_state.is_primary
 
-    def changed(self) -> None:
-        """Re-evaluate the gate. Only a program that assigns to the attributes of `serving_state` needs this."""
-        self.serving_state.refresh()
-
     def _wake_waiters(self) -> None:
         if self._held or self._tickets:
             self.due_at = 0.0

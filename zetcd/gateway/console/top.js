@@ -17,16 +17,12 @@ function label({ user, address, prefix }) {
   return h("span.mono", prefix ? keyName(fromBase64(prefix)) : name);
 }
 
-// Members that run 0.12.0 count their calls as neither reads nor writes.
-const isPartial = ({ calls, reads = 0, writes = 0 }) => reads + writes < calls;
-const share = (count, row) => (isPartial(row) ? `${count ? `${number(count)}+` : ""}?` : number(count ?? 0));
-
 const cells = (name, row, seconds) => [
   name,
   `${row.is_estimated ? "~" : ""}${number(row.calls)}`,
   rate(row.calls / seconds),
-  share(row.reads, row),
-  share(row.writes, row),
+  number(row.reads ?? 0),
+  number(row.writes ?? 0),
   size(row.received_bytes),
   size(row.sent_bytes),
   number(row.watchers),
@@ -42,7 +38,6 @@ function topView({ seconds, members, missing, total, users, addresses, prefixes,
       "p.soft",
       `Activity in the last ${seconds} s on ${listed(members) || "no member"}.`,
       total.is_estimated && " ~ marks rows that are estimated from a sample. Small ones may be missing.",
-      isPartial(total) && " ? stands for calls at members that run 0.12.0, which does not tell reads from writes.",
     ),
     writer && h("p", writer),
     missing.map(({ text }) => h("p.banner.warn", text)),

@@ -222,8 +222,6 @@ class ProposalQueue:
         self.budget_of: Callable[[str], Budget] | None = None
         #: Whether any session has enabled fencing. If not, the queue cannot contain write ids or fence requests.
         self.is_fencing = False
-        #: Whether the leader accepts proposals that are bound to its term.
-        self.leader_accepts_bound = False
         #: Whether the running apply actor has opened its store and knows this gateway. Before that, a batch could reach
         #: the store without a result being sent.
         self.expects_all_results = False
@@ -397,7 +395,7 @@ class ProposalQueue:
         expires = max([pending.deadline for pending in pendings])
         holds_slot = not is_physical_compaction(pendings[0])
         # The result of a physical compaction comes late, so its absence would not prove that the batch was lost.
-        can_bind = holds_slot and self.leader_accepts_bound and self.expects_all_results
+        can_bind = holds_slot and self.expects_all_results
         bound_term = self._term if can_bind else 0
         self._batches[batch_id] = _Batch(
             pendings=pendings,
@@ -530,7 +528,6 @@ class ProposalQueue:
             self._free_slots()
         self._reconnect_count = info.reconnect_count
         self.set_has_leader(is_known=bool(info.leader))
-        self.leader_accepts_bound = info.accepts_bound
 
     def record_members(self, budget_of: Callable[[str], Budget]) -> None:
         """Record that the member table has arrived, so the apply actor has a store and knows this gateway."""

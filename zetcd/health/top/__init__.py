@@ -45,7 +45,7 @@ class Row(msgspec.Struct, frozen=True, kw_only=True):
     backlog_bytes: int
     revisions_behind: int
     is_estimated: bool
-    #: These add up to ``calls``, except for the calls at members that run 0.12.0.
+    #: These add up to ``calls``.
     reads: int = 0
     writes: int = 0
 
@@ -165,15 +165,14 @@ def _top_rows[K: str | bytes](table: dict[K | None, Usage]) -> list[tuple[K | No
 def _row(
     usage: Usage, user: str | None = None, address: str | None = None, prefix: bytes | None = None
 ) -> Row:
-    # Round the running sums, so that the parts add up.
-    writes = round(usage.writes)
-    counted = round(usage.writes + usage.reads)
+    # The reads are not rounded separately, so that the parts add up.
+    calls, writes = round(usage.calls), round(usage.writes)
     return Row(
         user=user,
         address=address,
         prefix=prefix,
-        calls=counted + round(usage.calls - usage.writes - usage.reads),
-        reads=counted - writes,
+        calls=calls,
+        reads=calls - writes,
         writes=writes,
         received_bytes=round(usage.received_bytes),
         sent_bytes=round(usage.sent_bytes),

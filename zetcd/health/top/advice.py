@@ -116,9 +116,8 @@ def writer_text(flows: Sequence[Flow], seconds: int) -> str:
     if not own:
         return ""
     total = total_of(flows)
-    is_partial = round(total.calls - total.reads - total.writes) > 0
     return (
-        f"The most writes{' that were counted' * is_partial} come from {_describe_client(own[0])}"
+        f"The most writes come from {_describe_client(own[0])}"
         f"{_below(_main_prefix(own))}: {100 * _load(own) / total.writes:.0f} % of them, with "
         f"{_per_second(_load(own), seconds)} per second."
     )

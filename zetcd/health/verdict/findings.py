@@ -5,7 +5,6 @@ from __future__ import annotations
 from collections.abc import Iterator, Sequence
 from typing import Final
 
-from zetcd.common.version import in_release_order
 from zetcd.health.quota.findings import space_findings
 from zetcd.health.replacement import refusal_to_replace
 from zetcd.health.serving import Requirement
@@ -27,6 +26,7 @@ from zetcd.health.verdict.service import READ_LOG, START
 from zetcd.health.verdict.standby import standby_findings
 from zetcd.health.verdict.store_location import store_findings
 from zetcd.health.verdict.survivors import PLAN_STEP, survivor_step, survivors_of
+from zetcd.health.verdict.versions import too_old_findings, version_findings
 from zetcd.health.words import argument, join_names, label, pluralize, timestamp
 from zetcd.messages.cluster import AlarmType
 from zetcd.messages.health import MemberReport
@@ -53,6 +53,7 @@ def findings_of(roster: Roster, now: float) -> tuple[Finding, ...]:
     """Return all findings, most severe first. ``now`` is the Unix time in seconds."""
     found = [
         *roster.first_start,
+        *too_old_findings(roster),
         *_histories(roster),
         *conflict_findings(roster),
         *_contradictions(roster),
@@ -74,7 +75,7 @@ def findings_of(roster: Roster, now: float) -> tuple[Finding, ...]:
         *_certificates(roster, now),
         *authority_findings(roster),
         *revocation_findings(roster),
-        *_versions(roster),
+        *version_findings(roster),
         *downgrade_findings(roster),
     ]
     return tuple(sorted(found, key=lambda each: list(Severity).index(each.severity)))
@@ -167,6 +168,10 @@ def _no_quorum(roster: Roster) -> Finding:
     if not roster.own.history and any(e.severity is Severity.CRITICAL for e in roster.first_start):
         text = "No member can vote until the first start has succeeded."
         return Finding(codes.NO_QUORUM, Severity.CRITICAL, text, (), _ids(roster.voters))
+    if too_old := [each for each in roster.too_old if not each.is_learner]:
+        # Those members may well serve clients among themselves, so no recovery is suggested.
+        text = f"{join_names(too_old)} cannot vote together with {printable(roster.own.name)}."
+        return Finding(codes.NO_QUORUM, Severity.CRITICAL, text, (), _ids(too_old))
     foreign = [each for each in roster.voters if each.state is MemberState.FOREIGN]
     absent = [each for each in roster.voters if not each.answers and each not in foreign]
     recovering = [each for each in roster.voters if each.state is MemberState.RECOVERING]
@@ -233,6 +238,8 @@ def _member_findings(member: MemberHealth, roster: Roster) -> Iterator[Finding]:
     If there is no quorum, `_no_quorum` has already reported the problems with voters.
     """
     if roster.voting_count < roster.quorum and not (member.is_learner or member.votes):
+        return
+    if member in roster.too_old:
         return
     if member.state is MemberState.FOREIGN:
         yield from _displaced(member, roster)
@@ -439,18 +446,3 @@ def _certificates(roster: Roster, now: float) -> Iterator[Finding]:
         if report.condition.service.is_set_up and "trusted" not in use:
             step = Step("Renew the certificates on that machine:", "zetcd renew")
         yield Finding(code, severity, text, (step,), (member.id,))
-
-
-def _versions(roster: Roster) -> Iterator[Finding]:
-    silent = [each for each in roster.members if each.answers and each.id not in roster.reports]
-    if silent:
-        text = f"No health report has been received from {join_names(silent)}."
-        if roster.leader in silent:
-            text += " Lagging members cannot be detected without the leader's report."
-        yield Finding(codes.NO_REPORT, Severity.NOTE, text, (), _ids(silent))
-    versions = in_release_order(
-        {e.version for e in roster.members if e.answers and not e.is_version_assumed} - {""}
-    )
-    if len(versions) > 1:
-        text = f"The members are running different versions: {printable(', '.join(versions))}."
-        yield Finding(codes.MIXED_VERSIONS, Severity.NOTE, text)

@@ -8,7 +8,7 @@ from typing import Final, NamedTuple
 from zetcd.common.version import LOG_VERSION, first_release_with
 from zetcd.health.serving import Obstacle, Requirement, ServingState
 from zetcd.health.verdict import Certificate, Finding, MemberHealth, MemberState, quorum_of
-from zetcd.health.verdict.first_start import entry_for, first_start_findings, has_served
+from zetcd.health.verdict.first_start import entry_for, first_start_findings
 from zetcd.health.words import timestamp
 from zetcd.messages.cluster import AlarmMember
 from zetcd.messages.health import ClusterView, Follower, MemberReport
@@ -44,6 +44,12 @@ class Roster(NamedTuple):
         """The voters that the assessing member hears from, but cannot connect to."""
         ids = {f"{each:x}" for each in self.own.one_way}
         return [each for each in self.voters if each.answers and each.id in ids]
+
+    @property
+    def too_old(self) -> list[MemberHealth]:
+        """The members that run, but are refused because of their release."""
+        ids = {f"{each:x}" for report in self.reports.values() for each in report.too_old}
+        return [each for each in self.members if not each.answers and each.id in ids]
 
     @property
     def quorum(self) -> int:
@@ -115,15 +121,7 @@ def roster_of(view: ClusterView) -> Roster:
 
 def foreign_histories(reports: Iterable[MemberReport]) -> dict[int, str]:
     """Return the cluster history of each member that is reported to have a different one, keyed by member id."""
-    known = list(reports)
-    # Version 0.12.0 also reports the nodes that still wait to start another cluster, and so have no history.
-    waiting = {e.sender for each in known for e in each.other_clusters if not has_served(e)}
-    return {
-        member: history
-        for report in known
-        for member, history in report.foreign
-        if member not in waiting
-    }
+    return {member: history for report in reports for member, history in report.foreign}
 
 
 def obstacle_of(report: MemberReport | None, need: Requirement) -> Obstacle | None:

@@ -5,8 +5,7 @@ of that array, and gives the array's length in 32 bits, which no encoder does fo
 
     head | 0xDD, length + 1 (4 bytes) | elements | 0xCE, checksum (4 bytes, little-endian)
 
-A decoder skips elements that it does not know, so a member that does not verify checksums reads a sealed frame like any
-other. Nothing is negotiated, and so a new connection has no unprotected first frames.
+Releases before 0.13.0 do not seal their frames, which is how a member recognizes a peer that is too old.
 """
 
 from __future__ import annotations
@@ -14,6 +13,9 @@ from __future__ import annotations
 from typing import Final
 
 import google_crc32c
+import msgspec
+
+from zetcd.messages.codec import DECODE_ERRORS
 
 _crc: Final = google_crc32c.value
 _FIXARRAY: Final = 0x90
@@ -22,6 +24,8 @@ _ARRAY32: Final = 0xDD
 _ARRAY32_BYTES: Final = 5
 _UINT32: Final = b"\xce"
 _TRAILER_BYTES: Final = 5
+#: Checks an array, and skips its elements.
+_ANY_ARRAY: Final = msgspec.msgpack.Decoder(msgspec.defstruct("AnyArray", [], array_like=True))
 #: The CRC32C of any bytes that end with their own little-endian CRC32C.
 _RESIDUE: Final = 0x48674BC7
 #: The start of an array of each length, as a sealed frame and as an encoder writes it.
@@ -43,21 +47,26 @@ def seal(head: bytes, message: bytes) -> tuple[bytes, bytes]:
 
 
 def unseal(frame: bytes, body_start: int, message_start: int) -> memoryview | None:
-    """Return a frame from ``body_start`` on, as it was before `seal`, or None if it is damaged.
+    """Return a frame from ``body_start`` on, as it was before `seal`, or None if it has no valid checksum.
 
-    The encoded message begins at ``message_start``. A frame that is not sealed cannot be verified, and is accepted.
+    The encoded message begins at ``message_start``.
     """
-    view = memoryview(frame)
     elements_start = message_start + _ARRAY32_BYTES
-    # A frame counts as sealed if it has the byte 0xDD or the two zero bytes after it, so no single flipped bit can hide
-    # the seal. An unsealed message never has those zeros, because neither its length nor its tag is 0.
-    is_sealed = len(frame) >= elements_start + _TRAILER_BYTES and (
-        frame[message_start] == _ARRAY32 or not frame[message_start + 1] | frame[message_start + 2]
-    )
-    if not is_sealed:
-        return view[body_start:]
-    if _crc(frame) != _RESIDUE:
+    if len(frame) < elements_start + _TRAILER_BYTES or _crc(frame) != _RESIDUE:
         return None
     start = _PLAIN_STARTS[frame[elements_start - 1] - 1]
-    elements = view[elements_start:-_TRAILER_BYTES]
+    elements = memoryview(frame)[elements_start:-_TRAILER_BYTES]
     return memoryview(b"".join((frame[body_start:message_start], start, elements)))
+
+
+def was_never_sealed(message: memoryview) -> bool:
+    """Return whether ``message`` is one whole array as an encoder writes it, and so not a damaged sealed message."""
+    # A seal leaves the byte 0xDD and two zero bytes after it, so no single flipped bit can hide it. An unsealed message
+    # never has those zeros, because neither its length nor its tag is 0.
+    if len(message) < 3 or message[0] == _ARRAY32 or not message[1] | message[2]:
+        return False
+    try:
+        _ANY_ARRAY.decode(message)
+    except DECODE_ERRORS:
+        return False
+    return True

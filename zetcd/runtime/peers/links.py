@@ -8,7 +8,8 @@ body:
     magic(1) major(1) kind(1) log version(1) cluster id(8) sender(8) receiver(8) | body
 
 The body ends with a checksum of the whole frame (`zetcd.runtime.peers.checksum`). A damaged frame is dropped. That
-counts as a reset of the link at both ends, so that the sender does not wait for an answer.
+counts as a reset of the link at both ends, so that the sender does not wait for an answer. A frame without a
+checksum comes from a release that is too old, and is only good for naming its sender.
 
 To preserve frame order, only one of a peer's URLs is used at a time. The first URL that works reliably is chosen.
 Frames are dropped while a connection is down or its queue is full. Raft tolerates this loss.
@@ -27,11 +28,11 @@ from typing import Final, Protocol
 import zmq
 
 from zetcd.common.scalars import NodeID
-from zetcd.common.version import LOG_VERSION, LOG_VERSION_OF_PEERS_MIN
+from zetcd.common.version import LOG_VERSION
 from zetcd.config.urls import PEER_SCHEMES, parse_url
 from zetcd.runtime.flood_gate import FloodGate
 from zetcd.runtime.listening import UNREAD_FRAMES_MAX
-from zetcd.runtime.peers.checksum import seal, unseal
+from zetcd.runtime.peers.checksum import seal, unseal, was_never_sealed
 from zetcd.runtime.peers.lane_monitor import Lane, LinkState
 from zetcd.runtime.peers.routes import DIRECT, Channel, PeerRoutes
 from zetcd.runtime.sockets.calls import send
@@ -87,16 +88,10 @@ def send_frame(socket: zmq.Socket[bytes], head: bytes, message: bytes) -> bool:
     return send(socket, content, checksum)
 
 
-def _body_of(frame: bytes, kind: int) -> memoryview | None:
-    """Return the body of a frame, or None if the frame is damaged."""
-    skipped = _ATTEMPT_BYTES if kind == KIND_SNAPSHOT else 0
-    return unseal(frame, _HEADER_BYTES, _HEADER_BYTES + skipped)
-
-
 class PeerFrame:
     """A received frame whose header has been validated."""
 
-    __slots__ = ("body", "kind", "log_version", "sender")
+    __slots__ = ("body", "is_too_old", "kind", "log_version", "sender")
 
     def __init__(
         self, sender: NodeID, kind: int, body: memoryview, log_version: int = LOG_VERSION
@@ -106,6 +101,21 @@ class PeerFrame:
         self.body = body
         #: The sender's log format version.
         self.log_version = log_version
+        #: Whether the frame has no checksum, because its sender's release is too old to share a cluster with this one.
+        self.is_too_old = False
+
+
+def _opened(frame: bytes, sender: NodeID, kind: int, log_version: int) -> PeerFrame | None:
+    """Return a frame with the given header fields, or None if it is damaged."""
+    message_start = _HEADER_BYTES + (_ATTEMPT_BYTES if kind == KIND_SNAPSHOT else 0)
+    body = unseal(frame, _HEADER_BYTES, message_start)
+    if body is not None:
+        return PeerFrame(sender, kind, body, log_version)
+    if not was_never_sealed(memoryview(frame)[message_start:]):
+        return None
+    opened = PeerFrame(sender, kind, memoryview(frame)[_HEADER_BYTES:], log_version)
+    opened.is_too_old = True
+    return opened
 
 
 def unpack_frame(parts: list[bytes]) -> PeerFrame | None:
@@ -117,10 +127,9 @@ def unpack_frame(parts: list[bytes]) -> PeerFrame | None:
     if len(parts) != 1 or len(frame) < _HEADER_BYTES:
         return None
     magic, major, kind, log_version, _, sender, _ = _HEADER.unpack_from(frame)
-    body = _body_of(frame, kind)
-    if body is None or magic != _MAGIC or major != PEER_MAJOR:
+    if magic != _MAGIC or major != PEER_MAJOR:
         return None
-    return PeerFrame(sender, kind, body, log_version)
+    return _opened(frame, sender, kind, log_version)
 
 
 class PeerSender(Protocol):
@@ -536,8 +545,8 @@ class ZmqPeerLinks(ZmqPeerSender):
             self._reject("received a malformed frame from a peer")
             return None
         magic, major, kind, log_version, cluster_id, sender, to = _HEADER.unpack_from(frame)
-        body = _body_of(frame, kind)
-        if body is None:
+        opened = _opened(frame, sender, kind, log_version)
+        if opened is None:
             self._has_damage = True
             self._reject(
                 f"a frame that names member {sender:016x} as its sender was damaged on the way; check the network "
@@ -548,15 +557,15 @@ class ZmqPeerLinks(ZmqPeerSender):
                 f"a peer is using protocol version {major}, but this node uses version {PEER_MAJOR}"
             )
         elif kind == KIND_JOIN:
-            return PeerFrame(sender, kind, body)
+            return opened
         elif cluster_id != self._cluster_id:
             self._reject(
                 f"cluster ID mismatch: member {sender:016x} belongs to cluster {cluster_id:016x}, but this node "
                 f"belongs to cluster {self._cluster_id:016x}"
             )
             if kind == KIND_CONTROL:
-                marked = KIND_OTHER_CLUSTER if to == self._node_id else KIND_OTHER_MEMBER
-                return PeerFrame(sender, marked, body)
+                opened.kind = KIND_OTHER_CLUSTER if to == self._node_id else KIND_OTHER_MEMBER
+                return opened
         elif to != self._node_id:
             self._reject(
                 f"member {sender:016x} sent a frame addressed to member {to:016x}, but this node is member "
@@ -565,10 +574,10 @@ class ZmqPeerLinks(ZmqPeerSender):
         else:
             peer = self._peers.get(sender)
             if peer is not None:
-                peer.is_too_old = log_version < LOG_VERSION_OF_PEERS_MIN
+                peer.is_too_old = opened.is_too_old
                 peer.damaged_count += kind == _KIND_DAMAGE
             if kind != _KIND_DAMAGE:
-                return PeerFrame(sender, kind, body, log_version)
+                return opened
         return None
 
     def _reject(self, reason: str) -> None:

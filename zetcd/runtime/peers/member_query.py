@@ -17,7 +17,6 @@ import zmq
 
 from zetcd.common.name_lookup import NameLookups
 from zetcd.common.scalars import NodeID
-from zetcd.common.version import LOG_VERSION_OF_PEERS_MIN
 from zetcd.core.membership import AddressBook, JoinConfig, JoinIdentity, identify, names_in
 from zetcd.core.membership.versions import too_old
 from zetcd.errors import CannotJoin
@@ -277,10 +276,7 @@ class _MemberQueries:
             with suppress(*DECODE_ERRORS):
                 if frame is not None and frame.kind == KIND_JOIN:
                     self._handle_message(_DECODER.decode(frame.body))
-                    if (
-                        frame.log_version < LOG_VERSION_OF_PEERS_MIN
-                        and frame.sender in self._responses
-                    ):
+                    if frame.is_too_old and frame.sender in self._responses:
                         self._too_old.add(frame.sender)
                 elif frame is not None and frame.kind == KIND_CONTROL:
                     self._handle_message(_CONTROL_DECODER.decode(frame.body))

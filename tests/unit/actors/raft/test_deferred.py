@@ -56,7 +56,6 @@ def test_proposals_wait_while_too_much_is_uncommitted(tmp_path: Path) -> None:
 def test_a_former_leader_relays_no_bound_proposal(cluster):
     leader = cluster.start()
     follower = cluster.others(leader)[0]
-    assert follower.info.accepts_bound
     bound = follower.propose(PutRequest(b"k"), bound_term=follower.info.term)
     unbound = follower.propose(PutRequest(b"k"))
     follower.turn()

@@ -5,8 +5,10 @@ from __future__ import annotations
 from dataclasses import replace
 
 import pytest
+from msgspec import structs
 
 from tests.doubles.links import MemoryNetwork, MemoryPeerLinks
+from tests.unit.core.raft.stamped_nodes import member
 from zetcd import __version__
 from zetcd.actors.raft.peers import Peers
 from zetcd.common.version import API_VERSION
@@ -47,15 +49,24 @@ class Scene:
         self.network = MemoryNetwork()
         self.links = MemoryPeerLinks(self.network, self.me.id)
         self.wanted: list[ResolveNames] = []
-        self.peers = Peers(self.config, self.links, 0.0, self.wanted.append)
+        self.peers = self.started(self.config)
         for each in (0, OTHER.id, GONE.id):
             MemoryPeerLinks(self.network, each)
+
+    def started(self, config) -> Peers:
+        peers = Peers(config, self.links, 0.0, self.wanted.append)
+        peers.core_started(member())
+        return peers
 
     def sent(self) -> list[tuple[int, Message]]:
         frames, found = self.network.in_flight, []
         while frames:
             frame = frames.popleft()
-            found.append((frame.to, _DECODERS[frame.kind].decode(frame.body)))
+            message = _DECODERS[frame.kind].decode(frame.body)
+            if isinstance(message, PeerIntroduction | PeerRejected):
+                assert message.greeting.to == frame.to
+                message = structs.replace(message, greeting=None)
+            found.append((frame.to, message))
         return found
 
 
@@ -82,10 +93,12 @@ def test_a_node_that_joins_can_answer_its_leader_at_once(scene: Scene) -> None:
 
 def test_who_is_silent_is_told_where_this_member_is(scene: Scene) -> None:
     scene.peers.update(MemberTable((scene.me, OTHER)), 0.0)
+    introduction = own_introduction(scene.me.id, scene.config.initial_advertise_peer_urls)
+    scene.peers.introduce(0.1)
+    assert scene.sent() == [(2, introduction)], "the link is new"
     scene.peers.introduce(0.5)
     assert scene.sent() == []
     scene.peers.introduce(1.0)
-    introduction = own_introduction(scene.me.id, scene.config.initial_advertise_peer_urls)
     assert scene.sent() == [(2, introduction)]
     scene.peers.record_contact(2, 1.9)
     scene.peers.introduce(2.0)
@@ -97,7 +110,7 @@ def test_who_is_silent_is_told_where_this_member_is(scene: Scene) -> None:
 def test_a_member_that_moved_says_so_also_to_who_sends_to_its_old_address(scene: Scene) -> None:
     """If the member still listens on its old address, no traffic is lost and nothing else triggers an update."""
     at_new_url = replace(scene.config, initial_advertise_peer_urls=("https://10.0.0.9:2380",))
-    restarted = Peers(at_new_url, scene.links, 0.0, scene.wanted.append)
+    restarted = scene.started(at_new_url)
     restarted.update(MemberTable((scene.me, OTHER)), 0.0)
     for now in (0.9, 1.0, 1.9, 2.0):
         restarted.record_contact(OTHER.id, now)
@@ -120,7 +133,7 @@ def test_a_member_without_its_first_settings_says_what_its_log_says(
         initial_advertise_peer_urls=(default,),
     )
     logged = Member(scene.me.id, "a", ("http://10.0.0.1:2380",))
-    restarted = Peers(config, scene.links, 0.0, scene.wanted.append)
+    restarted = scene.started(config)
     restarted.update(MemberTable((logged, OTHER)), 0.0)
     restarted.introduce(1.0)
     assert scene.sent() == [(OTHER.id, own_introduction(logged.id, logged.peer_urls))]

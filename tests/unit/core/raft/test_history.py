@@ -25,7 +25,6 @@ from zetcd.messages.raft import (
     InstallSnapshot,
     LogIdentity,
     PeerMessage,
-    PreVote,
     SnapshotMetadata,
     Vote,
 )
@@ -107,21 +106,6 @@ def test_an_older_cluster_gets_its_id_when_every_member_has_answered() -> None:
     assert one.history.history.origin is HistoryOrigin.UPGRADED
 
 
-def test_a_member_of_an_old_version_keeps_its_cluster_without_an_id() -> None:
-    one, two = member(1, History()), member(2, History())
-    old = node_of(start_of(1, 1, 8, 9, 9, commit=5, applied=5), node_id=3)
-    elect(one, two)
-    for _ in range(3):
-        one.tick()
-        for message in settle(one, two):
-            if message.to == 3:
-                assert not isinstance(message, Greeting), "an old version cannot decode it"
-                old.step(structs.replace(message, stamp=0))
-        for message in persist(old):
-            one.step(message)
-    assert (ids(one, two), old.committed) == ([0, 0], 6)
-
-
 def test_a_leader_without_the_id_takes_it_from_a_voter() -> None:
     named = History(700, term=9, logs=((1, 1), (2, 2), (3, 3)))
     one, two = member(1, History()), member(2, named)
@@ -179,12 +163,11 @@ def test_the_old_disk_of_a_founder_does_not_join_the_history_that_was_restored()
     assert (ids(old_disk), old_disk.leader, old_disk.is_foreign(1)) == ([0], 0, True)
 
 
-def test_an_old_version_is_heard_only_if_it_is_in_the_member_list() -> None:
-    node = member(1, OLD)
-    node.step(Vote(4, 1, 50, 99, 49))
-    assert (persist(node), node.term, node.is_foreign(4)) == ([], 9, True)
+@pytest.mark.parametrize("history", [OLD, History()])
+def test_a_message_without_a_stamp_is_not_heard(history: History) -> None:
+    node = member(1, history)
     node.step(Vote(3, 1, 50, 99, 49))
-    assert [each.rejected for each in persist(node)] == [False]
+    assert ([type(each) for each in persist(node)], node.term) == ([Greeting], 9)
 
 
 def test_no_snapshot_of_another_history_is_fetched_or_installed_later() -> None:
@@ -228,14 +211,6 @@ def test_a_member_that_was_removed_before_its_cluster_got_an_id_believes_that() 
     assert node.may_remove(Greeting(2, 1, 0, named, 72))
 
 
-def test_an_empty_log_that_follows_an_old_version_writes_nothing_for_each_heartbeat() -> None:
-    node = node_of(RaftStart(log_identity=LogIdentity(13, is_recovering=True)), history_id=101)
-    for _ in range(2):
-        persist(node)
-        node.step(Heartbeat(2, 1, 5, 40, admits_logs=True))
-    assert node.ready().append is None
-
-
 # --- bootstrapping while an older history exists ------------------------------------------------
 
 
@@ -270,15 +245,16 @@ def test_a_dismissed_history_stops_nobody() -> None:
     assert (one.must_stop, one.is_foreign(3), ids(one)) == (False, True, [101])
 
 
-def test_a_lone_founder_stops_when_an_old_version_keeps_talking_to_it() -> None:
+def test_a_lone_founder_stops_when_a_history_without_an_id_keeps_talking_to_it() -> None:
+    greeting = Greeting(2, 1, 0, History(), 2, has_begun=True, lists_receiver=True)
     node = founder(1, 1)
     elect(node)
-    node.step(PreVote(2, 1, 9, 50, 8))
+    node.step(greeting)
     persist(node)
     assert not node.must_stop, "it might have been added a moment ago"
     for _ in range(10):
         node.tick()
-    node.step(Heartbeat(2, 1, 9, 0))
+    node.step(greeting)
     persist(node)
     assert node.must_stop
 

@@ -77,23 +77,17 @@ def test_a_leader_appends_a_bound_proposal_only_in_its_term():
     assert node.status().last_index == 3
 
 
-def test_a_bound_proposal_goes_only_to_a_leader_that_announced_it_in_this_term():
+def test_a_bound_proposal_goes_only_to_the_leader_of_its_term():
     node, proposals = follower_of(), ((NORMAL, b"a"),)
-    assert node.propose(proposals, 5) is RefusalReason.LEADER_CHANGED
-    node.step(Heartbeat(2, 1, 5, 0, accepts_bound=True))
     assert node.propose(proposals, 5) is None
     assert BoundProposal(1, 2, 5, proposals) in persist(node)
-    # The leader returns with an earlier release.
     node.step(Heartbeat(2, 1, 6, 0))
-    assert node.propose(proposals, 6) is RefusalReason.LEADER_CHANGED
-    node.step(Append(3, 1, 7, 0, 0, 0, accepts_bound=True))
-    assert node.propose(proposals, 6) is RefusalReason.LEADER_CHANGED
-    assert node.propose(proposals, 7) is None
+    assert node.propose(proposals, 5) is RefusalReason.LEADER_CHANGED
+    assert node.propose(proposals, 6) is None
 
 
-def test_a_leaders_announcement_lasts_for_its_term_even_if_it_was_given_up_for_lost():
+def test_a_leader_that_was_given_up_for_lost_gets_bound_proposals_when_it_returns():
     node = follower_of(pre_vote=True)
-    node.step(Heartbeat(2, 1, 5, 0, accepts_bound=True))
     for _ in range(20):
         node.tick()
     assert (node.leader, node.term) == (0, 5)

@@ -247,32 +247,6 @@ def test_a_log_that_counts_says_how_far_it_is_to_a_leader_that_admits_it_again()
 # --- leaders that do not support admitting new logs ---------------------------------------------
 
 
-def test_a_recovering_member_acknowledges_what_is_committed_to_a_leader_that_sends_on_only_then() -> (
-    None
-):
-    node = node_of(RaftStart(log_identity=LogIdentity(MINE, is_recovering=True)))
-    node.step(Heartbeat(2, 1, 5, 0))
-    persist(node)
-    log = (LogEntry(EntryType.NORMAL, 5, 1), LogEntry(EntryType.NORMAL, 5, 2))
-    node.step(Append(2, 1, 5, 0, 0, 1, log))
-    assert persist(node) == []
-    node.step(Heartbeat(2, 1, 5, 0, read_context=7))
-    # The member must not confirm the read or acknowledge entry 2, which its acknowledgment could commit.
-    assert persist(node) == [
-        AppendResp(1, 2, 5, 1),
-        HeartbeatResp(1, 2, 5, is_fit=False, agreed_index=2, log_id=MINE),
-    ]
-
-
-def test_a_recovering_member_ends_the_term_of_a_leader_that_counts_on_the_lost_log() -> None:
-    node = node_of(RaftStart(log_identity=LogIdentity(MINE, is_recovering=True)))
-    node.step(Heartbeat(2, 1, 5, 40))
-    persist(node)
-    assert (node.term, node.leader) == (6, 0)
-    node.step(Heartbeat(2, 1, 5, 40))
-    assert persist(node) == [AppendResp(1, 2, 6, 0)]
-
-
 # --- the leader ---------------------------------------------------------------------------------
 
 

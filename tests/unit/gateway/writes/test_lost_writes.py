@@ -91,13 +91,6 @@ def test_a_canceled_write_is_not_repeated(stage):
     assert not stage.proposals()
 
 
-def test_a_write_for_a_leader_of_an_earlier_release_is_not_repeated(stage):
-    stage.step_node(LeaderInfo(TERM, NODE + 1, Role.FOLLOWER))
-    request_id, proposal = send(stage)
-    assert proposal.bound_term == 0
-    assert_unknown(stage, request_id)
-
-
 def test_a_physical_compaction_is_not_repeated(stage):
     request_id, _ = send(stage, CompactionRequest(1, physical=True))
     assert_unknown(stage, request_id)
@@ -150,9 +143,7 @@ def test_a_new_connection_frees_the_slots_but_time_alone_does_not(stage):
     stage.request(PutRequest(b"k", b"later"))
     stage.turn(2.0)
     assert not stage.proposals()
-    stage.step_node(
-        LeaderInfo(TERM, NODE + 1, Role.FOLLOWER, accepts_bound=True, reconnect_count=1)
-    )
+    stage.step_node(LeaderInfo(TERM, NODE + 1, Role.FOLLOWER, reconnect_count=1))
     stage.turn()
     assert values_of(stage.proposals()) == [b"later"]
     request_id, proposal = sent[0]

@@ -1,11 +1,9 @@
-"""Tests that ``top`` shows writes apart from reads, and never takes an older member's calls for either."""
+"""Tests that ``top`` shows writes apart from reads."""
 
 from __future__ import annotations
 
-import msgspec
-
 from zetcd.commands.zetcdctl.top import top_text
-from zetcd.health.top import from_json, top_of
+from zetcd.health.top import top_of
 from zetcd.health.top.flows import merge_flows
 from zetcd.messages.top import Flow, GatewayTraffic, MemberTraffic, Usage
 
@@ -42,17 +40,3 @@ def test_a_gateway_does_not_merge_a_quiet_writer_away():
 def test_estimates_add_up():
     total = top([Flow("u", "a", b"", Usage(4.8, writes=2.4, reads=2.4))]).total
     assert total.reads + total.writes == total.calls == 5
-
-
-def test_calls_at_an_older_member_are_neither_reads_nor_writes():
-    found = top([WRITER, Flow("old", "b", b"", Usage(500))])
-    shown = reads_and_writes(found)
-    assert (shown["cron"], shown["old"]) == (["1", "30"], ["?", "?"])
-    assert shown["b"] == ["1+?", "30+?"]
-    assert "that were counted" in found.writer
-
-
-def test_the_response_of_an_older_member_shows_no_counts():
-    response = msgspec.to_builtins(top([WRITER]))
-    del response["writer"], response["total"]["reads"], response["total"]["writes"]
-    assert reads_and_writes(from_json(msgspec.json.encode(response)))["total"] == ["?", "?"]

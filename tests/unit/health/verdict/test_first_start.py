@@ -35,13 +35,6 @@ def test_a_member_whose_place_another_cluster_has_taken_is_reported():
     assert ("member-missing", ("2",)) in {(each.code, each.members) for each in found}
 
 
-def test_an_empty_node_has_no_history_even_if_an_earlier_release_reports_one():
-    early = OtherCluster(8, 4, (member(1, has_served=False), member(4, has_served=False)))
-    earlier = MemberReport(2, "m2", "0.12.0", foreign=((4, "without an id"),))
-    codes = {each.code for each in findings((member(1), member(2)), early, (earlier,))}
-    assert codes & {"member-not-joined", "foreign-history"} == {"member-not-joined"}
-
-
 def added(number):
     return Member(9, "", member(number).peer_urls)
 

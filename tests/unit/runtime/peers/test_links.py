@@ -93,6 +93,10 @@ def header(*, magic: int = 0x70, major: int = 1, cluster: int = CLUSTER, to: int
     return struct.pack(">BBBBQQQ", magic, major, KIND_RAFT, 0, cluster, 1, to)
 
 
+def sealed(content: bytes = b"", **fields: int) -> bytes:
+    return b"".join(seal(header(**fields), message(content)))
+
+
 def test_frames_arrive_in_the_order_of_their_lane(network: Network) -> None:
     url = free_url()
     one, two = network.start(1), network.start(2, url)
@@ -201,10 +205,10 @@ def test_a_stuck_peer_is_refused_and_does_not_block(network: Network) -> None:
         ([b""], "malformed"),
         ([header()[:-1]], "malformed"),
         ([header(), b""], "malformed"),
-        ([header(magic=0)], "version 1, but this node uses version 1"),
-        ([header(major=2)], "version 2, but this node uses version 1"),
-        ([header(cluster=0xC2)], "belongs to cluster 00000000000000c2"),
-        ([header(to=3)], "addressed to member 0000000000000003"),
+        ([sealed(magic=0)], "version 1, but this node uses version 1"),
+        ([sealed(major=2)], "version 2, but this node uses version 1"),
+        ([sealed(cluster=0xC2)], "belongs to cluster 00000000000000c2"),
+        ([sealed(to=3)], "addressed to member 0000000000000003"),
     ],
 )
 def test_a_frame_that_is_not_for_this_node_is_rejected_with_its_reason(
@@ -215,7 +219,7 @@ def test_a_frame_that_is_not_for_this_node_is_rejected_with_its_reason(
     intruder = network.intruder(url)
     for _ in range(3):
         intruder.send_multipart(parts)
-    intruder.send(header() + message(b"good"))
+    intruder.send(sealed(b"good"))
     # A valid frame that follows the rejected frames is still delivered.
     assert bodies(receive(two, 1)) == [b"good"]
     (said,) = two.rejections()
@@ -228,8 +232,8 @@ def test_reasons_of_rejections_are_bounded(network: Network) -> None:
     two = network.start(2, url)
     intruder = network.intruder(url)
     for number in range(1_000):
-        intruder.send(header(to=100 + number))
-    intruder.send(header() + message(b"good"))
+        intruder.send(sealed(to=100 + number))
+    intruder.send(sealed(b"good"))
     receive(two, 1)
     assert len(two.rejections()) == 16
 
@@ -352,8 +356,8 @@ def test_a_peer_that_is_too_old_hears_nothing_until_it_is_upgraded(network: Netw
     for each in (one, two):
         each.set_peers(urls)
     connect(two, 1, one)
-    network.intruder(urls[2][0]).send(header() + message(b"from 0.2.0"))
-    assert [each.log_version for each in receive(two, 1)] == [0]
+    network.intruder(urls[2][0]).send(header() + message(b"from 0.12.0"))
+    assert [each.is_too_old for each in receive(two, 1)] == [True]
     assert not two.send(1, message(b"I am healthy"))
     connect(one, 2, two)
     assert two.send(1, message(b"I am healthy"))
