@@ -59,6 +59,18 @@ def assert_told(node: Node, seen: int) -> int:
     return revision
 
 
+def term_of(node: Node) -> int:
+    with Client(node.endpoint) as client:
+        return client.get(b"k").header.raft_term
+
+
+def term_after_elections(cluster: Cluster) -> int:
+    cluster.kill_all()
+    cluster.start_missing()
+    cluster.wait_serving()
+    return term_of(cluster.nodes[0])
+
+
 def take_lock(client: Client) -> int:
     client.lease_grant(600, LEASE)
     return client.put(b"lock", b"", lease=LEASE).header.revision
@@ -78,14 +90,18 @@ def test_a_copy_then_a_later_one_then_the_first_again(tmp_path: Path) -> None:
             take_lock(client)
             first = save(client, tmp_path / "first.db")
             seen = client.put(b"k", b"lost").header.revision
+        terms = [term_after_elections(cluster)]
         restore(cluster, first)
         assert_told(one, seen)
+        terms.append(term_of(one))
         with client_of(cluster) as client:
             later = save(client, tmp_path / "later.db")
             seen = client.put(b"k", b"lost").header.revision
         for file in (later, first):
             restore(cluster, file)
             seen = assert_told(other, seen)
+            terms.append(term_of(other))
+        assert terms == sorted(set(terms))
         assert_same_history(cluster)
         for node in cluster.nodes:
             restart(node, previous_release())
@@ -100,7 +116,9 @@ def test_a_move_keeps_everything_and_the_previous_release_starts_a_recovery(tmp_
         with client_of(cluster) as client:
             seen = take_lock(client)
             file = save(client, tmp_path / "saved.db")
+        term = term_after_elections(cluster)
         restore(cluster, file, "--bump-revision=0")
+        assert term_of(node) > term
         with client_of(cluster) as client:
             assert client.keep_alive_once(LEASE).ttl == 600
             found = client.get(b"lock", revision=seen - 1)
@@ -118,10 +136,12 @@ def test_a_forced_cluster_ends_leases_also_for_a_member_of_the_previous_release(
         survivor, lost = cluster.nodes
         with client_of(cluster) as client:
             seen = take_lock(client)
+        term = term_of(survivor)
         cluster.kill_all()
         assert run(["force-new-cluster", f"--data-dir={survivor.data_dir}"]) == 0
         survivor.start_serving()
         assert_told(survivor, seen + 100)
+        assert term_of(survivor) > term + 100, "the others may have held elections without it"
         with Client(survivor.endpoint) as client:
             added = client.member_add([lost.peer_url]).member.id
         lost.wipe()

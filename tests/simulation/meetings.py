@@ -227,6 +227,7 @@ class Meeting:
                 transaction, Identity(config.cluster_id(), node.node_id), founders
             )
             state = load_state(transaction)
+            term = state.applied_term
             state.consistent_index, state.applied_term = restored_index(founders), BOOTSTRAP_TERM
             save_state(transaction, state)
         with store.read() as transaction:
@@ -238,7 +239,9 @@ class Meeting:
         files = CheckpointFiles(node.disk, config.snapshot_dir(), config.cluster_id())
         snapshot = files.make(StoreSource(store, node.disk)).snapshot
         log = open_log(node.disk, LOG_DIRECTORY, node.log_options())
-        life = replace(log.log_identity, restored_revision=state.current_revision)
+        life = replace(
+            log.log_identity, restored_revision=state.current_revision, restored_term=term
+        )
         hard_state = HardState(BOOTSTRAP_TERM, 0, snapshot.index)
         log.append([StorageAppend((), hard_state, snapshot, log_identity=life, history=history)])
         log.close()

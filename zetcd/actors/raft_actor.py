@@ -208,6 +208,7 @@ class RaftActor(Actor):
         self._leader_link = LinkState()
         self._peers = Peers(config, links, self.clock.now(), self._send_to_supervisor)
         self._started_ms = started_ms
+        self._wall_seconds = wall_seconds or (lambda: started_ms / 1000)
         self._history_log = HistoryLog(config)
         self._new_log = NewLogNotice(self._peers, self.mailbox, config, self.clock.now())
         self._node_id: NodeID = config.member_id()
@@ -553,7 +554,9 @@ class RaftActor(Actor):
             return
         start = RaftStart.of(wal, apply)
         refuse_short_log(self._config, start)
-        options = raft_options(self._config, self._rng, self._started_ms, wal.log_identity)
+        options = raft_options(
+            self._config, self._rng, self._started_ms, wal.log_identity, self._wall_seconds
+        )
         self._core = RawNode(options, start, self._rng)
         self._core.set_wants_commit_updates(wants_commit_updates=self._feed.is_watched)
         self._history_log.check(self._core, self.clock.now())

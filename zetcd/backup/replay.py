@@ -32,7 +32,7 @@ from zetcd.messages.codec import decoder_of, encode
 from zetcd.messages.fence import WRITE_ID_BYTES
 from zetcd.messages.lease import LeaseExpireRequest
 from zetcd.messages.node import Proposal, ProposalBatch
-from zetcd.messages.raft import BOOTSTRAP_TERM, EntryType, LogEntry
+from zetcd.messages.raft import EntryType, LogEntry
 from zetcd.messages.standby import ReplayRequest
 from zetcd.offline.restore import restored_index
 from zetcd.offline.temporary_store import NO_MEMBER_ID, finish_compaction, new_applier, open_store
@@ -228,7 +228,6 @@ class ArchiveReplay:
         """Prepare the store for a member of a new cluster, as if it had just applied the bootstrap entries."""
         state = self.state
         state.consistent_index = restored_index(founders)
-        state.applied_term = BOOTSTRAP_TERM
         with self.backend.write() as transaction:
             reset_for_new_cluster(transaction, identity, founders)
             save_state(transaction, state)

@@ -72,6 +72,8 @@ class LogIdentity(Message, frozen=True):
     #: If the first leader must choose the restored cluster's revision, the highest one that this member's restore could
     #: see. Otherwise 0.
     recovers_above: int = 0
+    #: The last term of the restored copy, or 0 if no client has seen this cluster's data before.
+    restored_term: Term = 0
 
 
 class HistoryOrigin(IntEnum):

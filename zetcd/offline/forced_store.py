@@ -8,10 +8,9 @@ from pathlib import Path
 from typing import Final
 
 from zetcd.common.keys.encryption import keys_of_environment
-from zetcd.common.revisions import Recovery
+from zetcd.common.revisions import MOVE, Recovery
 from zetcd.core.apply.recovery import bump_entry, end_leases
 from zetcd.core.apply.standby_record import load_record
-from zetcd.core.mvcc.state import load_state
 from zetcd.errors import DiskFailed
 from zetcd.health.survivor import RecoverySource
 from zetcd.messages.raft import EntryType, LogEntry, SnapshotMetadata
@@ -50,6 +49,8 @@ def recover_survivor(
     Raises:
         MissingEncryptionKey, OSError, DiskFailed: the store must be copied, but the key is missing or the disk failed.
     """
+    if recovery.is_move:
+        return outcome_at(0, survey.last_term, recovery, has_leases=False), None
     pending = survey.log.index.log_identity.recovers_above if survey.log else 0
     if recovery.bump is None:
         recovery = recovery._replace(above=max(recovery.above, pending, *survey.revisions.values()))
@@ -75,10 +76,10 @@ def _recover_copy(
             open_store(directory, survey.identity, keys_of_environment(), is_restored=True)
         ) as store,
     ):
-        outcome = _outcome(store, recovery)
+        outcome = _outcome(survey, store, recovery)
         if not outcome.has_ended_leases:
             return outcome, None
-        outcome = _bump_and_end_leases(store, outcome, survey.next_term)
+        outcome = _bump_and_end_leases(store, outcome)
         return outcome, stack.enter_context(draft_checkpoint(survey, store))
 
 
@@ -87,7 +88,7 @@ def _outcome_in_place(
 ) -> Outcome | None:
     """Return the outcome if a store already has all of the member's data."""
     if recovered is not None:
-        return _outcome(recovered, recovery)
+        return _outcome(survey, recovered, recovery)
     base = survey.recovery.base
     if base is None or base in survey.checkpoints or survey.recovery.runs:
         return None
@@ -98,27 +99,28 @@ def _outcome_of_base(survey: Survey, recovery: Recovery) -> Outcome:
     """Return the outcome for the state that the log continues. The log's entries then add to the revision."""
     base = survey.recovery.base
     if base is None:
-        return outcome_at(1, recovery)
+        return outcome_at(1, survey.last_term, recovery, has_leases=False)
     if base in survey.checkpoints:
         files, name = survey.checkpoints[base]
-        return outcome_at(files.info(name).description.revision, recovery)
+        revision = files.info(name).description.revision
+        return outcome_at(revision, survey.last_term, recovery, has_leases=False)
     with closing(stopped_store.open_store(Path(base.path), has_values=False)) as store:
-        return _outcome(store, recovery)
+        return _outcome(survey, store, recovery)
 
 
-def _outcome(store: LmdbBackend, recovery: Recovery) -> Outcome:
+def _outcome(survey: Survey, store: LmdbBackend, recovery: Recovery) -> Outcome:
     with store.read() as transaction:
         if load_record(transaction).is_standby:
             # A standby has the revisions and leases of its source, from which it fetches whatever it has lost.
-            return Outcome(recovery, load_state(transaction).current_revision)
-        return outcome_for(transaction, recovery)
+            recovery = MOVE
+        return outcome_for(transaction, survey.last_term, recovery)
 
 
-def _bump_and_end_leases(store: LmdbBackend, outcome: Outcome, term: int) -> Outcome:
+def _bump_and_end_leases(store: LmdbBackend, outcome: Outcome) -> Outcome:
     """Advance the store by one entry, so that no other copy of the member's data can be mistaken for it."""
     applier = new_applier(store)
     index = applier.state.consistent_index + 1
-    bump = LogEntry(EntryType.NORMAL, term, index, bump_entry(outcome.increase))
+    bump = LogEntry(EntryType.NORMAL, outcome.term, index, bump_entry(outcome.increase))
     applier.apply_entries([bump], now=0.0)
     with store.write() as transaction:
         return outcome._replace(expiring_keys=end_leases(transaction))

@@ -98,7 +98,7 @@ class _Change(NamedTuple):
 
     #: The membership at the end of the old history.
     conf: ConfState
-    outcome: Outcome | None
+    outcome: Outcome
     #: Completes the checkpoint that replaces the log's entries, if there is one.
     finish_checkpoint: FinishCheckpoint | None
     succeeded: Sequence[Member]
@@ -223,16 +223,14 @@ def _force(
         }
         _refuse_majority(conf, own, current)
         succeeded = _other_voters(conf, own, current) if adds_successors else []
-        outcome, finish = None, None
-        if not recovery.is_move:
-            outcome, finish = recover_survivor(stack, survey, recovery, store)
+        outcome, finish = recover_survivor(stack, survey, recovery, store)
         if finish is None and store is not None:
             finish = stack.enter_context(draft_checkpoint(survey, store))
         change = _Change(conf, outcome, finish, succeeded, moved.get(own, ()))
         _clear_repairs(survey.paths)
         _write(survey, identity, change, needs_new_log=needs_new_log)
     removed = tuple(members.get(each, Member(each)) for each in other_members(conf, own))
-    notes = () if outcome is None else tuple(outcome.notes(can_repeat=False))
+    notes = tuple(outcome.notes(can_repeat=False))
     end = survey.recovery.recoverable
     return ForcedCluster(identity.cluster_id, own, removed, end, tuple(succeeded), notes)
 
@@ -357,12 +355,10 @@ def _write(survey: Survey, identity: Identity, change: _Change, *, needs_new_log
         # Pass ``directory_id`` so that the new log inherits the cluster history from the log that it replaces.
         options = LogOptions(cluster_id=identity.cluster_id, member_id=own, directory_id=lambda: 0)
     outcome = change.outcome
-    is_bumped = outcome is not None and outcome.has_ended_leases
-    proposal = (
-        bump_entry(outcome.increase) if outcome and outcome.increase and not is_bumped else b""
-    )
+    is_bumped = outcome.has_ended_leases
+    proposal = bump_entry(outcome.increase) if outcome.increase and not is_bumped else b""
     # The checkpoint's bump has a term of its own, so that only a complete batch reaches the history's term.
-    term = survey.next_term + is_bumped
+    term = outcome.term + is_bumped
     with closing(open_log(_FILES, directory, options)) as storage:
         log_identity = replace(storage.log_identity, is_recovering=False) if needs_new_log else None
         history = forced_history(storage, own, end.index, term)

@@ -6,12 +6,13 @@ import time
 from typing import Final, NamedTuple
 
 from zetcd.common.revisions import DEFAULT_BUMP, Recovery, clock_floor
-from zetcd.common.scalars import Revision
+from zetcd.common.scalars import Revision, Term
 from zetcd.core.apply.recovery import end_leases
 from zetcd.core.mvcc.backend import Backend, ReadTransaction, Table
 from zetcd.core.mvcc.compaction import bump_revision
 from zetcd.core.mvcc.state import load_state, save_state
 from zetcd.errors import InvalidArgument
+from zetcd.messages.raft import BOOTSTRAP_TERM
 
 _REVISION_MAX: Final = 2**63 - 1
 #: The floor was above this revision before any release used it.
@@ -24,6 +25,8 @@ class Outcome(NamedTuple):
     recovery: Recovery
     #: The revision of the copy.
     revision: Revision
+    #: The lowest term of the first leader.
+    term: Term
     #: The amount that is added. If the clock decides a restore, the first leader adds more for the time until then.
     increase: int = 0
     has_ended_leases: bool = False
@@ -42,7 +45,10 @@ class Outcome(NamedTuple):
         if not self.increase:
             return []
         is_timed = self.recovery.bump is None
-        start = f"{'at least ' * is_timed}{self.revision + self.increase}"
+        is_ahead = is_timed and clock_floor(time.time()) <= max(self.known, DEFAULT_BUMP)
+        # The clock may overtake the known revision before a restored cluster's first election.
+        least = self.known + 1 if is_ahead else self.revision + self.increase
+        start = f"{'at least ' * is_timed}{least}"
         effect = "the history is compacted, so watchers list their keys again"
         notes = [f"the revision rises from {self.revision} to {start} and {effect}"]
         if self.has_ended_leases:
@@ -58,7 +64,7 @@ class Outcome(NamedTuple):
                 "for a planned move, which loses no write, restore every member with --bump-revision 0 instead. "
                 "That keeps revisions, history and leases"
             )
-        if is_timed and clock_floor(time.time()) <= max(self.known, DEFAULT_BUMP):
+        if is_ahead:
             notes.append(
                 f"this machine's clock is wrong, or revision {self.known} is ahead of it. If you recover this copy "
                 "again, pass the highest revision that the cluster has reached by then as --above-revision"
@@ -76,47 +82,47 @@ def _lease_note(keys: int) -> str:
     )
 
 
-def has_leases(transaction: ReadTransaction) -> bool:
-    """Return whether a store has any lease."""
-    return any(True for _ in transaction.table(Table.LEASE).scan(b"", None))
-
-
-def outcome_for(transaction: ReadTransaction, recovery: Recovery) -> Outcome:
-    """Return what ``recovery`` would do to a store now, except for the number of keys.
+def outcome_at(revision: Revision, term: Term, recovery: Recovery, *, has_leases: bool) -> Outcome:
+    """Return what ``recovery`` would do now to a copy with this revision and term, except for the number of keys.
 
     Raises:
         InvalidArgument: the revision would overflow.
     """
-    outcome = outcome_at(load_state(transaction).current_revision, recovery)
-    return outcome._replace(has_ended_leases=bool(outcome.increase) and has_leases(transaction))
-
-
-def outcome_at(revision: Revision, recovery: Recovery) -> Outcome:
-    """Like `outcome_for`, but for a store at ``revision`` that keeps its leases."""
-    increase = recovery.increase(revision, time.time())
-    if revision + increase > _REVISION_MAX:
+    start = recovery.start(revision, term, time.time())
+    increase = start.revision - revision
+    if start.revision > _REVISION_MAX:
         raise InvalidArgument(
             f"adding {increase} to revision {revision} would exceed the maximum revision, {_REVISION_MAX}; pass a "
             "smaller --bump-revision"
         )
-    return Outcome(recovery, revision, increase)
+    return Outcome(recovery, revision, start.term, increase, start.ends_leases and has_leases)
 
 
-def recover_restored(backend: Backend, recovery: Recovery) -> Outcome:
-    """Apply the part of a recovery that is the same on all members, whenever they are restored.
+def outcome_for(transaction: ReadTransaction, term: Term, recovery: Recovery) -> Outcome:
+    """Like `outcome_at`, but for a store."""
+    has_leases = any(True for _ in transaction.table(Table.LEASE).scan(b"", None))
+    revision = load_state(transaction).current_revision
+    return outcome_at(revision, term, recovery, has_leases=has_leases)
 
-    The first leader adds the clock's part (`zetcd.core.apply.recovery.first_entry`). An earlier release would not, so
-    the store gets as much as it can without passing the floor.
+
+def recover_restored(backend: Backend, recovery: Recovery) -> tuple[Outcome, Term]:
+    """Apply the part of a recovery that is the same on all members, and return the outcome and the copy's term.
+
+    The first leader adds the clock's part (`zetcd.core.apply.recovery`). An earlier release would not, so the store
+    gets as much as it can without passing the floor. Its term stays at `BOOTSTRAP_TERM`, by which every release knows
+    that no leader has been elected.
     """
     with backend.read() as copy:
-        outcome = outcome_for(copy, recovery)
-    if recovery.is_move:
-        return outcome
-    amount = outcome.increase
+        state = load_state(copy)
+        term = state.applied_term
+        outcome = outcome_for(copy, term, recovery)
     if recovery.bump is None:
-        amount = DEFAULT_BUMP if outcome.revision < _FIRST_FLOOR else 1
+        bump_revision(state, DEFAULT_BUMP if outcome.revision < _FIRST_FLOOR else 1)
+    elif outcome.increase:
+        bump_revision(state, outcome.increase)
+    state.applied_term = BOOTSTRAP_TERM
     with backend.write() as transaction:
-        state = load_state(transaction)
-        bump_revision(state, amount)
         save_state(transaction, state)
-        return outcome._replace(expiring_keys=end_leases(transaction))
+        if outcome.has_ended_leases:
+            outcome = outcome._replace(expiring_keys=end_leases(transaction))
+    return outcome, term

@@ -21,6 +21,7 @@ from zetcd.common.go_text import size_text
 from zetcd.common.keys.encryption import keys_of_environment
 from zetcd.common.presence import exists, is_dir
 from zetcd.common.revisions import MOVE, Recovery
+from zetcd.common.scalars import Term
 from zetcd.config import Config
 from zetcd.config.sections import MIB
 from zetcd.config.tree import QUOTA_BYTES_DEFAULT
@@ -29,7 +30,7 @@ from zetcd.core.apply.tables import make_standby, mark_schema, save_encryption_k
 from zetcd.core.checkpoint.checkpoint_format import CheckpointInfo
 from zetcd.core.etcd_snapshot import Import
 from zetcd.core.etcd_snapshot.bolt import BoltReader
-from zetcd.core.etcd_snapshot.importing import Rows
+from zetcd.core.etcd_snapshot.importing import Rows, term_of
 from zetcd.core.etcd_snapshot.members import member_ids_of
 from zetcd.core.mvcc.compression import compress_records
 from zetcd.core.mvcc.state import save_state
@@ -131,7 +132,7 @@ def make_member(
     Args:
         config: the member's configuration.
         fill: a function that creates the store in an empty directory. The store must be at `restored_index` and list
-            the new cluster's initial members.
+            the new cluster's initial members. Its term is that of the copy, or 0 for a store that is new.
         origin: how the new cluster history originated.
         parent: the id of the history that the data came from, or 0 if unknown.
         recovery: what happens to the revision, the history and the leases.
@@ -155,14 +156,14 @@ def make_member(
         tables = data_dir / "tables"
         tables.mkdir(mode=0o700)
         with closing(fill(tables)) as backend:
-            outcome = recover_restored(backend, recovery)
+            outcome, term = recover_restored(backend, recovery)
             info, digest = _checkpoint(config, backend, progress)
         if outcome.has_ended_leases:
             # Members whose leases can still be renewed, such as those that an earlier release restored, must not join.
             digest = hashlib.sha256(digest + b"ended leases").digest()
         revision = info.description.revision
         above = outcome.known if recovery.bump is None else 0
-        _log(config, info, above, restored_history(origin, digest, parent))
+        _log(config, info, above, term, restored_history(origin, digest, parent))
         shutil.rmtree(tables)
         how = f"{origin.name.lower()} at revision {revision},"
         stamp_new(MemberDirectories(data_dir, wal_dir), how)
@@ -237,7 +238,7 @@ def _import_snapshot(
             while (state := importing.step()) is None:
                 progress("importing the records", importing.done_bytes, reader.data_bytes)
         state.consistent_index = restored_index(founders)
-        state.applied_term = BOOTSTRAP_TERM
+        state.applied_term = max(term_of(reader), BOOTSTRAP_TERM)
         with backend.write() as transaction:
             save_state(transaction, state)
             if source:
@@ -290,7 +291,9 @@ def size_note(store_bytes: int, file_bytes: int, quota: int | None = None) -> st
     )
 
 
-def _log(config: Config, info: CheckpointInfo, recovers_above: int, history: HistoryState) -> None:
+def _log(
+    config: Config, info: CheckpointInfo, recovers_above: int, term: Term, history: HistoryState
+) -> None:
     """Create a log that starts after the checkpoint, as if the checkpoint had been received from a leader.
 
     The log must not contain the bootstrap entries. If it did, a member added later would receive those entries instead
@@ -309,7 +312,10 @@ def _log(config: Config, info: CheckpointInfo, recovers_above: int, history: His
     try:
         state = HardState(term=BOOTSTRAP_TERM, vote=0, commit=snapshot.index)
         log_identity = replace(
-            storage.log_identity, restored_revision=revision, recovers_above=recovers_above
+            storage.log_identity,
+            restored_revision=revision,
+            recovers_above=recovers_above,
+            restored_term=term,
         )
         storage.append(
             [

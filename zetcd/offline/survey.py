@@ -151,9 +151,10 @@ class Survey:
         return any(each.source is RecoverySource.STORE and each.index for each in self._stores)
 
     @property
-    def next_term(self) -> Term:
-        """A term that none of the member's files has reached."""
-        return max(self.term, self.recovery.recoverable.term) + 1
+    def last_term(self) -> Term:
+        """The highest term in the member's files, or in the copy that it was restored from."""
+        restored = self.log.index.log_identity.restored_term if self.log else 0
+        return max(self.term, self.recovery.recoverable.term, restored)
 
     def close(self) -> None:
         for each in (self.log, *self.runs.values()):

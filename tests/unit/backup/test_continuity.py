@@ -103,6 +103,7 @@ def test_a_restore_leaves_the_revision_to_the_first_leader(tmp_path, history, mo
     with closing(read_log(OSFileSystem(), str(data / "wal"))) as log:
         identity = log.index.log_identity
     assert (identity.restored_revision, identity.recovers_above) == (history.revision + 10**9, 900)
+    assert (identity.restored_term, log.index.hard_state.term) == (2, 1)
 
 
 def test_a_restore_says_when_it_does_not_know_what_to_pass(

@@ -3,10 +3,11 @@
 from __future__ import annotations
 
 import random
+from collections.abc import Callable
 from typing import Final
 
 from zetcd.config import Config
-from zetcd.core.apply.recovery import first_entry
+from zetcd.core.apply.recovery import first_entry, first_term
 from zetcd.core.raft.options import RaftOptions
 from zetcd.core.raft.ready import RefusalReason
 from zetcd.errors import LeaderChanged, NoLeader, RequestTooManyRequests, Timeout
@@ -19,7 +20,11 @@ _NEW_LOG: Final = LogIdentity()
 
 
 def raft_options(
-    config: Config, rng: random.Random, started_ms: int = 0, log: LogIdentity = _NEW_LOG
+    config: Config,
+    rng: random.Random,
+    started_ms: int = 0,
+    log: LogIdentity = _NEW_LOG,
+    wall_seconds: Callable[[], float] = float,
 ) -> RaftOptions:
     """Build the raft core's options from the configuration.
 
@@ -50,7 +55,8 @@ def raft_options(
         defers_commit_updates=True,
         history_id=config.start_id,
         started_ms=started_ms,
-        first_entry=first_entry(log, started_ms / 1000),
+        first_term=lambda: first_term(log, wall_seconds()),
+        first_entry=lambda: first_entry(log, wall_seconds()),
     )
 
 

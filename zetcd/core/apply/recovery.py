@@ -6,7 +6,8 @@ The leases can no longer be renewed, so a client learns at its next renewal that
 
 from __future__ import annotations
 
-from zetcd.common.revisions import recovery_revision
+from zetcd.common.revisions import MOVE, Recovery, Start
+from zetcd.common.scalars import Term
 from zetcd.common.version import LOG_VERSION_CLUSTER, first_release_with
 from zetcd.core.apply.tables import load_leases, save_lease
 from zetcd.core.mvcc.backend import Table, WriteTransaction
@@ -26,15 +27,24 @@ def bump_entry(amount: int) -> bytes:
     )
 
 
-def first_entry(log: LogIdentity, now: float) -> bytes:
-    """Return the data of the entry with which this member would begin a restored cluster at the Unix time ``now``.
+def _restored_start(log: LogIdentity, now: float) -> Start:
+    """Return how this member would begin a restored cluster at the Unix time ``now``.
 
-    Members are restored at different times, but must start with the same store. The first leader alone therefore reads
-    the clock. No write or linearizable read can precede its first entry.
+    Members are restored at different times, but must start with the same store. The clock therefore counts only in the
+    first election. An explicit bump is already in the store.
     """
-    if not log.recovers_above:
-        return b""
-    amount = recovery_revision(log.recovers_above, now) - log.restored_revision
+    recovery = Recovery() if log.recovers_above else MOVE
+    return recovery.start(log.recovers_above, log.restored_term, now)
+
+
+def first_term(log: LogIdentity, now: float) -> Term:
+    """Return the lowest term in which this member may become its cluster's first leader."""
+    return _restored_start(log, now).term if log.restored_term else 0
+
+
+def first_entry(log: LogIdentity, now: float) -> bytes:
+    """Return the data of the first leader's first entry, which no write or linearizable read can precede."""
+    amount = _restored_start(log, now).revision - log.restored_revision
     return bump_entry(amount) if amount > 0 else b""
 
 

@@ -49,6 +49,12 @@ def _check_version(reader: BoltReader) -> None:
         )
 
 
+def term_of(reader: BoltReader) -> int:
+    """Return the file's last term, or 0 if it has none, as before etcd 3.5, or one that leaves no room for more."""
+    term = int.from_bytes(reader.get(buckets.META, buckets.TERM) or b"", "big")
+    return term if term < _REVISION_MAX // 2 else 0
+
+
 def _record_of(revision: BucketRevision, kv: StoredKeyValue) -> bytes:
     if revision.is_tombstone:
         return pack_header(0, 0, 0, TOMBSTONE, len(kv.key)) + kv.key

@@ -157,9 +157,15 @@ def _send_pre_votes(r: Raft) -> None:
             )
 
 
+def _is_first_election(r: Raft) -> bool:
+    """Return whether no leader has written to this member's log."""
+    return r.log.last_term == BOOTSTRAP_TERM
+
+
 def _request_votes(r: Raft, *, is_transfer: bool) -> None:
     """Increment the term, become a candidate and request votes (Raft §5.2)."""
-    r.become_candidate()
+    # Raft needs only a higher term, so the pre-vote for the next one holds for any other.
+    r.become_candidate(r.options.first_term() if _is_first_election(r) else 0)
     # Wait until the term and vote are durable before counting this member's own vote or sending any requests. See
     # `persistence`, rules 1 and 2.
     persistence.send_when_durable(r, VoteResp(r.node_id, r.node_id, r.term))
@@ -364,7 +370,7 @@ def _become_leader(r: Raft) -> None:
     # fit to lead.
     r.fitness.next_transfer_at = r.fitness.now + r.options.election_ticks
     r.fitness.probe_index = 0
-    data = r.options.first_entry if r.log.last_term == BOOTSTRAP_TERM else b""
+    data = r.options.first_entry() if _is_first_election(r) else b""
     proposal.append_entries(r, ((EntryType.NORMAL, data),))
     r.term_start = TermStart(r.term, r.log.last_index, r.options.history_id)
     r.old_logs.record_index = r.log.last_index

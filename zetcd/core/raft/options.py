@@ -101,8 +101,11 @@ class RaftOptions:
     #: The time at which this core started, in milliseconds since the Unix epoch. If the member bootstraps a cluster,
     #: this becomes the start time of the new history.
     started_ms: int = 0
-    #: The data of this member's first entry as leader, if no leader has written to its log.
-    first_entry: bytes = b""
+    #: Returns the lowest term for a campaign, if no leader has written to this member's log. It is called at the
+    #: election, because a restored member may wait for the other founders for hours.
+    first_term: Callable[[], Term] = int
+    #: Returns the data of this member's first entry as leader, under the same condition.
+    first_entry: Callable[[], bytes] = bytes
 
     def __post_init__(self) -> None:
         """Validate the options."""

@@ -292,10 +292,10 @@ class Raft:
         self.set_leader(0)
         self.trace_event("became pre-candidate")
 
-    def become_candidate(self) -> None:
-        """Become a candidate. The member increments its term and votes for itself (Raft §5.2)."""
+    def become_candidate(self, term_min: Term) -> None:
+        """Become a candidate in a new term of at least ``term_min``, and vote for this member (Raft §5.2)."""
         assert self.role is not Role.LEADER
-        self._reset(self.term + 1)
+        self._reset(max(self.term + 1, term_min))
         self.role = Role.CANDIDATE
         self.vote = self.node_id
         self.trace_event("became candidate")

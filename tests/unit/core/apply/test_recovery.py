@@ -4,7 +4,7 @@ import pytest
 
 from tests.unit.core.etcd_snapshot.stores import History
 from zetcd.common.revisions import DEFAULT_BUMP, clock_floor
-from zetcd.core.apply.recovery import end_leases, first_entry
+from zetcd.core.apply.recovery import end_leases, first_entry, first_term
 from zetcd.core.apply.tables import load_leases
 from zetcd.messages.kv import PutRequest, RevisionBumpRequest
 from zetcd.messages.lease import LeaseGrantRequest
@@ -42,6 +42,12 @@ def test_a_wrong_clock_still_gives_a_usable_revision_above_all_that_is_known(now
 def test_other_clusters_begin_with_an_empty_entry():
     assert first_entry(LogIdentity(), NOW) == b""
     assert first_entry(LogIdentity(restored_revision=7), NOW) == b""
+
+
+def test_only_a_cluster_from_a_copy_skips_terms():
+    assert first_term(LogIdentity(), NOW) == first_term(LogIdentity(restored_revision=1), NOW) == 0
+    moved = LogIdentity(restored_revision=7, restored_term=5)
+    assert 10**6 < first_term(moved, NOW) == first_term(moved, NOW + 60) - 60
 
 
 def test_every_lease_ends_and_its_keys_are_counted():

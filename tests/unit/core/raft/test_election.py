@@ -32,17 +32,32 @@ from zetcd.messages.raft import (
 )
 
 
-@pytest.mark.parametrize(("terms", "data"), [((), b"bump"), ((2,), b"")])
-def test_only_a_log_without_a_leaders_entry_gets_the_first_entry(terms, data) -> None:
+@pytest.mark.parametrize(
+    ("terms", "lowest", "first"),
+    [((), 900, (900, b"bump")), ((), 2, (4, b"bump")), ((2,), 900, (4, b""))],
+)
+def test_only_a_log_without_a_leaders_entry_gets_the_first_term_and_entry(
+    terms, lowest, first
+) -> None:
     start = start_of(*terms, term=3, voters=(1,), snapshot=(2, 1))
-    node = node_of(start, first_entry=b"bump")
+    node = node_of(start, first_term=lambda: lowest, first_entry=lambda: b"bump")
     node.campaign()
     written = []
     while node.has_ready():
         ready = node.ready()
         written += ready.append.entries if ready.append else ()
         absorb(node, ready)
-    assert [each.data for each in written] == [data]
+    assert [(each.term, each.data) for each in written] == [first]
+
+
+def test_the_first_term_is_chosen_once_the_pre_vote_is_won() -> None:
+    clock = [500]
+    node = node_of(start_of(term=1, snapshot=(2, 1)), pre_vote=True, first_term=lambda: clock[0])
+    node.campaign()
+    assert {each.term for each in of_type(node.ready().messages, PreVote)} == {2}
+    clock[0] = 900
+    node.step(PreVoteResp(2, 1, 2))
+    assert (role_of(node), node.term) == (Role.CANDIDATE, 900)
 
 
 def test_vote_requests_follow_the_write() -> None:
