@@ -196,6 +196,8 @@ var (
 	ErrHeldForCutover = &Error{Number: 191, Code: 14, Text: "zetcd: this cluster is held for a cutover", retry: 0}
 	// ErrUnfitTransferee is "zetcd: the member cannot take over as leader".
 	ErrUnfitTransferee = &Error{Number: 192, Code: 9, Text: "zetcd: the member cannot take over as leader", retry: 2}
+	// ErrKeyHidden is "zetcd: a key is hidden after a recovery".
+	ErrKeyHidden = &Error{Number: 193, Code: 14, Text: "zetcd: a key is hidden after a recovery", retry: 0}
 )
 
 var catalogue = []*Error{
@@ -295,4 +297,5 @@ var catalogue = []*Error{
 	ErrIsStandby,
 	ErrHeldForCutover,
 	ErrUnfitTransferee,
+	ErrKeyHidden,
 }

@@ -266,6 +266,10 @@ class RequestPipeline:
         """Return the conflict recently reported by another cluster's replicator, if any."""
         return self._queues.reads.roles.reported(now)
 
+    def hidden_seconds(self, now: float) -> int:
+        """Return for about how long some key stays hidden after a recovery, or 0 if none is."""
+        return self._queues.reads.hidden.seconds_left(now)
+
     def alarms(self) -> tuple[AlarmType, ...]:
         """Return the active alarms. No alarms are returned during log replay, because they could be out of date."""
         if not self.node.is_readable():

@@ -198,6 +198,8 @@ class NodeCondition(Message, frozen=True, tag=253):
     lost_address: str = ""
     #: The listeners, ``client`` or ``peer``, whose ``client-crl-file`` is damaged.
     damaged_revocation_lists: tuple[str, ...] = ()
+    #: For about how long some key stays hidden after a recovery, or 0 if none is.
+    hidden_seconds: int = 0
 
 
 class DowngradeProgress(Message, frozen=True, tag=199):

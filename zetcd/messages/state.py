@@ -193,6 +193,8 @@ class GatewayActorState(msgspec.Struct, frozen=True, tag="gateway"):
     certificates: tuple[CertificateFile, ...] = ()
     #: The conflict recently reported by another cluster's replicator, if any.
     counterpart: Counterpart | None = None
+    #: For about how long some key stays hidden after a recovery, or 0 if none is.
+    hidden_seconds: int = 0
 
 
 class PeerTlsActorState(msgspec.Struct, frozen=True, tag="peer-tls"):

@@ -123,6 +123,7 @@ class NodeHealth:
                 (each.counterpart for each in states.gateways.values()), now
             ),
             repair=self.repair,
+            hidden_seconds=max((e.hidden_seconds for e in states.gateways.values()), default=0),
             lost_address="" if view.own.leader else lost_address(self._peer_urls),
             recoverable=self._recoverable.observe(states, self.repair, now),
             archive_record=self.archive.record,

@@ -209,6 +209,7 @@ enum zetcd_error_number {
     ZETCD_ERROR_IS_STANDBY = 190,
     ZETCD_ERROR_HELD_FOR_CUTOVER = 191,
     ZETCD_ERROR_UNFIT_TRANSFEREE = 192,
+    ZETCD_ERROR_KEY_HIDDEN = 193,
 };
 
 /** The sort order for range results. NONE is treated as ASCEND if the sort target is not KEY. */

@@ -1133,5 +1133,6 @@ const known_error known_errors[] = {
     {190, 9, "zetcd: this cluster is a standby: it serves only serializable reads and watches"},
     {191, 14, "zetcd: this cluster is held for a cutover"},
     {192, 9, "zetcd: the member cannot take over as leader"},
+    {193, 14, "zetcd: a key is hidden after a recovery"},
     {0, 0, nullptr},
 };

@@ -1492,4 +1492,5 @@ catalogue! {
     IsStandby = 190, "zetcd: this cluster is a standby: it serves only serializable reads and watches",
     HeldForCutover = 191, "zetcd: this cluster is held for a cutover",
     UnfitTransferee = 192, "zetcd: the member cannot take over as leader",
+    KeyHidden = 193, "zetcd: a key is hidden after a recovery",
 }

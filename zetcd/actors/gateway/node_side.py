@@ -581,7 +581,9 @@ class GatewayActor[G: ProtocolGateway](Actor):
         return (*self._core.metrics(), *refusal_metrics(self._core.refusals()))
 
     def state(self) -> GatewayActorState:
-        return GatewayActorState(self._core.facts()["pending"], self._write_failure)
+        hidden_seconds = self._core.service.hidden_seconds(self.clock.now())
+        pending = self._core.facts()["pending"]
+        return GatewayActorState(pending, self._write_failure, hidden_seconds=hidden_seconds)
 
     def facts(self) -> tuple[tuple[str, str], ...]:
         """Return statistics on clients, requests and batches, for `zetcd status`."""

@@ -402,6 +402,16 @@ def load_leases(transaction: ReadTransaction | WriteTransaction) -> list[Lease]:
     return [_unpack_lease(key, packed) for key, packed in leases.scan(b"", None)]
 
 
+def inherited_leases(
+    transaction: ReadTransaction, start: bytes, count: int
+) -> tuple[list[Lease], bytes | None]:
+    """Return the inherited leases among ``count`` leases from the table key ``start``, and the next start, if any."""
+    stored = transaction.table(Table.LEASE).first_items(start, None, count)
+    flagged = [_unpack_lease(key, packed) for key, packed in stored if len(packed) > _LEASE.size]
+    following = stored[-1][0] + b"\0" if len(stored) == count else None
+    return [each for each in flagged if each.is_inherited], following
+
+
 def load_lease(transaction: ReadTransaction, lease_id: LeaseID) -> Lease | None:
     """Return the lease with the given id, or None if it does not exist."""
     key = pack_lease(lease_id)

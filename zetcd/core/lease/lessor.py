@@ -25,6 +25,8 @@ from zetcd.messages.lease import LeaseCheckpoint
 
 #: Maximum TTL in seconds, as in etcd.
 TTL_SECONDS_MAX: Final = 9_000_000_000
+#: The longest TTL of an inherited lease that hides its keys. It is the default of etcd's sessions and of our locks.
+HIDING_TTL_SECONDS_MAX: Final = 60
 _LEASE_ID_MAX: Final = 2**63 - 1
 #: Number of lease timers that a new leader starts per step. A step takes about ten milliseconds.
 START_SLICE: Final = 4_096
@@ -59,6 +61,11 @@ class Lease:
     #: Whether the lease was granted before a recovery or a forced promotion. Such a lease cannot be renewed, because
     #: its keys may have been lost. This field is replicated.
     is_inherited: bool = False
+
+    @property
+    def hides_keys(self) -> bool:
+        """Whether the lease's keys may name a former holder of a lock. Longer leases mostly belong to expiring data."""
+        return self.is_inherited and self.granted_ttl <= HIDING_TTL_SECONDS_MAX
 
     @property
     def ttl_after_promotion(self) -> int:

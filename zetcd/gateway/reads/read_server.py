@@ -37,6 +37,7 @@ from zetcd.core.mvcc.state import StoreState, load_state
 from zetcd.core.mvcc.view import View
 from zetcd.errors import Compacted, PermissionDenied, ZetcdError
 from zetcd.gateway.admission.gate import ReadinessGate
+from zetcd.gateway.admission.hidden_wait import HiddenWait
 from zetcd.gateway.auth import user_answers
 from zetcd.gateway.auth.authorizer import Authorizer
 from zetcd.gateway.options import GatewayOptions
@@ -75,6 +76,8 @@ from zetcd.messages.standby import (
 ITERATION_COST_MAX: Final = 4_000
 #: Fixed cost per read, in addition to the cost of its keys.
 _READ_COST: Final = 4
+#: The cost of holding a read that covers a hidden key.
+_HOLD_COST: Final = 40
 #: Reading this many bytes costs the same as reading one key.
 _BYTES_PER_COST: Final = 1_024
 #: Maximum number of times to attempt a read. A read is restarted if its revision is compacted before any results have
@@ -124,6 +127,7 @@ class ReadServer:
         self._stall_seconds = options.dead_after_seconds
         limits = options.limits
         self.roles = RoleReads()
+        self.hidden = HiddenWait(options, replies, gate)
         self._context = ReadIteration(limits)
         self._blocks = KeyBlocks()
         self._ready: deque[Pending] = deque()
@@ -139,6 +143,7 @@ class ReadServer:
     def set_backend(self, backend: Backend | None) -> None:
         """Set the store to read from. Reads are blocked while the store is None."""
         self._backend = backend
+        self.hidden.set_backend(backend)
         self._serving_state.record_store(None if backend is None else self.applied_index())
         self._blocks = KeyBlocks()
         self._context.recent = RecentKeys()
@@ -272,7 +277,8 @@ class ReadServer:
             if type(request) is RangeRequest:
                 self.ranges_count += 1
                 if not request.range_end and self._replies.can_accept_response(pending, now):
-                    return self._get(pending, request)
+                    is_held = self._try_hold(pending, now)
+                    return _HOLD_COST if is_held else self._get(pending, request)
         except Exception as error:
             self._fail(pending, error)
             return _READ_COST
@@ -295,6 +301,13 @@ class ReadServer:
         if pending.caller is None:
             pending.caller = self._authorizer.caller_of(pending.credentials, now)
         self._authorizer.authorize_read(pending.caller, pending.request, self._context.transaction)
+
+    def _try_hold(self, pending: Pending, now: float) -> bool:
+        """Hold a read that covers a hidden key. Call this in the transaction that decides the read's revision."""
+        hidden = self.hidden
+        return hidden.is_active and hidden.try_hold(
+            pending, self.add, self._context.transaction, now
+        )
 
     def _get(self, pending: Pending, request: RangeRequest) -> int:
         """Serve a single-key read. This is by far the most common kind of read."""
@@ -362,6 +375,9 @@ class ReadServer:
                     self._extend(pending, now)
                 self._queue.retry_later(response, now)
                 return 0
+            if response.slices is None and self._try_hold(pending, now):
+                self._queue.hold(response, 0)
+                return _HOLD_COST
             cost = self._read_slice(response, now)
         if pending.is_open:
             self._send_part(response, now)

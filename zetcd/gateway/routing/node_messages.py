@@ -295,6 +295,7 @@ class NodeMessageHandler:
         """Record the current leader. Requests sent to a previous leader may have been lost."""
         before = self._queues.info
         self._queues.record_leader(info)
+        self._queues.reads.hidden.record_leader(info, now)
         self.leader_absence.record(now, has_leader=bool(info.leader))
         if before.leader and not info.leader and info.term > before.term:
             self.leader_absence.expect_successor(now)

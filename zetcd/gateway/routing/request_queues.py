@@ -163,6 +163,7 @@ class RequestQueues:
 
     def advance(self, now: float) -> None:
         """Serve a bounded batch of reads and collect the outgoing messages."""
+        self.reads.hidden.advance(now)
         if now >= self.quota.measure_at:
             self.quota.measure(now)
         if now >= self.quota.alarm_at:
@@ -192,4 +193,5 @@ class RequestQueues:
             self.maintenance.status_query_at,
             self.quota.alarm_at,
             self.reads.wake_at(),
+            self.reads.hidden.wake_at(),
         )

@@ -104,6 +104,7 @@ class RequestRouter:
         self._queues = queues
         self._identity = queues.auth_interceptor.identity
         self._limits = queues.auth_interceptor.limits
+        self._hidden = queues.reads.hidden
         self._lease_ids = LeaseIDs(options.node_id, options.start_id, options.incarnation)
         self.handlers = self._handlers_by_kind()
 
@@ -232,6 +233,8 @@ class RequestRouter:
     def _propose(self, pending: Pending) -> None:
         if self._queues.members.write_refusal:
             raise CannotEncrypt(self._queues.members.write_refusal)
+        if self._hidden.is_active and self._hidden.try_hold_write(pending, self._propose):
+            return
         if not self._limits.is_active or self._limits.charge_write(pending):
             self._queues.proposals.add(pending)
 

@@ -19,7 +19,15 @@ from __future__ import annotations
 
 from typing import Final
 
-from zetcd.errors import CannotAudit, CannotEncrypt, Code, RetryClass, Timeout, ZetcdError
+from zetcd.errors import (
+    CannotAudit,
+    CannotEncrypt,
+    Code,
+    KeyHidden,
+    RetryClass,
+    Timeout,
+    ZetcdError,
+)
 from zetcd.gateway.audit.lines import is_read
 from zetcd.gateway.options import GatewayOptions
 from zetcd.gateway.pending import Pending
@@ -204,7 +212,7 @@ def _is_write_failure(pending: Pending, error: ZetcdError) -> bool:
     """
     if error.is_deterministic or error.retry is RetryClass.NEVER or error.code in _OWN_CODES:
         return False
-    if type(error) in (CannotAudit, CannotEncrypt):
+    if type(error) in (CannotAudit, CannotEncrypt, KeyHidden):
         return False
     deadline = pending.client_deadline
     if deadline is not None and deadline - pending.started < SUSTAINED_SECONDS:

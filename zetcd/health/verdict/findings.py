@@ -65,6 +65,7 @@ def findings_of(roster: Roster, now: float) -> tuple[Finding, ...]:
         *failure_findings(roster),
         *(each for member in roster.members for each in _member_findings(member, roster)),
         *_long_entries(roster),
+        *_hidden_keys(roster),
         *_encryption(roster),
         *_disks(roster),
         *network_findings(roster),
@@ -359,6 +360,21 @@ def _long_entries(roster: Roster) -> Iterator[Finding]:
         )
         severity = Severity.CRITICAL if is_leader_busy(roster) else Severity.WARNING
         yield Finding(codes.LONG_ENTRY, severity, text, (step,), _ids(list(busy)))
+
+
+def _hidden_keys(roster: Roster) -> Iterator[Finding]:
+    seconds = roster.own.condition.hidden_seconds
+    if seconds and roster.own.condition.standby is None:
+        when = f"in about {seconds} s" if roster.leader else f"{seconds} s after an election"
+        text = (
+            "Keys with a short lease from before the recovery are hidden, because they may name a former holder of "
+            f"a lock. Calls that read them wait until they expire {when}."
+        )
+        step = Step(
+            "To end the wait for a holder that has stopped, revoke the lease that a waiting call's error names:",
+            "zetcdctl lease revoke ID",
+        )
+        yield Finding(codes.KEYS_HIDDEN, Severity.NOTE, text, (step,))
 
 
 def _encryption(roster: Roster) -> Iterator[Finding]:

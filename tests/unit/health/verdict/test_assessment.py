@@ -97,6 +97,17 @@ def test_a_change_of_the_members_is_advised_only_if_a_quorum_remains():
     assert advised == {"promote", "remove", "replace"}
 
 
+def test_hidden_keys_are_a_note_with_the_time_left():
+    view, replace = view_of(described("a leader\nb\nc")), msgspec.structs.replace
+    own = replace(view.own, condition=replace(view.own.condition, hidden_seconds=27))
+    verdict = assess(replace(view, own=own), NOW)
+    assert (verdict.status, [each.code for each in verdict.findings]) == (
+        "healthy",
+        ["keys-hidden"],
+    )
+    assert "27 s" in verdict.findings[0].text
+
+
 def test_writes_are_not_said_to_work_while_the_leader_executes_a_long_entry():
     view, replace = view_of(described("a leader\nb\nc")), msgspec.structs.replace
     for seconds, writes, codes in ((4, Writes.WORK, []), (5, Writes.STOPPED, ["long-entry"])):

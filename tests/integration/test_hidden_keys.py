@@ -1,0 +1,64 @@
+"""Checks on a real member that the keys of short leases stay unread after a restore, and that the rest goes on."""
+
+import re
+from pathlib import Path
+
+import pytest
+
+from tests.integration.cluster import Cluster, client_of, wait_until
+from zetcd.client import Client, LeaseSession, Lock
+from zetcd.commands.zetcdutl.main import run
+from zetcd.errors import KeyHidden, LeaseNotFound
+from zetcd.health.verdict import Status, codes
+
+pytestmark = pytest.mark.integration
+LEADER, HOLDER = 7, 8
+
+
+def restore(cluster: Cluster, file: Path, *flags: str) -> None:
+    (node,) = cluster.nodes
+    cluster.kill_all()
+    node.wipe()
+    own = [f"--data-dir={node.data_dir}", f"--name={node.name}"]
+    own += [f"--initial-cluster={cluster.initial_cluster}"]
+    own += [f"--initial-advertise-peer-urls={node.peer_url}"]
+    assert run(["snapshot", "restore", str(file), *own, *flags]) == 0
+    node.start_serving()
+
+
+def notes(client: Client) -> list[str]:
+    return [each.text for each in client.health().findings if each.code == codes.KEYS_HIDDEN]
+
+
+def test_a_restore_hides_keys_until_their_leases_end_and_a_move_does_not(tmp_path: Path) -> None:
+    file = tmp_path / "copy.db"
+    with Cluster(tmp_path, 1) as cluster:
+        with client_of(cluster) as client, file.open("wb") as written:
+            client.put(b"plain", b"kept")
+            client.put(b"service/leader", b"former", lease=client.lease_grant(60, LEADER).id)
+            client.put(b"job/8", b"", lease=client.lease_grant(8, HOLDER).id)
+            client.save_snapshot(written.write)
+
+        restore(cluster, file)
+        with client_of(cluster, timeout=30) as client:
+            assert client.get(b"plain").kvs[0].value == b"kept"
+            with pytest.raises(KeyHidden) as raised:
+                client.delete(b"service/leader", prev_kv=True, timeout=1)
+            with pytest.raises(KeyHidden):
+                client.get_prefix(b"service/", serializable=True, timeout=1)
+            wait_until(lambda: notes(client), "the verdict has the note")
+            assert 0 < int(re.findall(r"(\d+) s\b", notes(client)[0])[0]) <= 62
+            assert client.health().status is Status.HEALTHY
+
+            with LeaseSession(client, ttl=10) as session, Lock(session, "job"):
+                assert client.time_to_live(HOLDER).ttl == -1, "the old holder has had its TTL"
+            with pytest.raises(LeaseNotFound):
+                client.keep_alive_once(LEADER)
+
+            client.lease_revoke(int(raised.value.detail.rpartition("revoke ")[2], 16))
+            assert client.get_prefix(b"service/").kvs == ()
+            wait_until(lambda: not notes(client), "the note is gone")
+
+        restore(cluster, file, "--bump-revision=0")
+        with client_of(cluster) as client:
+            assert client.get(b"service/leader").kvs[0].value == b"former"
