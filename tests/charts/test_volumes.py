@@ -1,5 +1,6 @@
 """Tests how volumes are populated and wiped by running the rendered pods' commands as local processes."""
 
+import errno
 import json
 import os
 import re
@@ -109,8 +110,11 @@ class Pods:
     def await_log(self, number, text):
         until(lambda: text in self.log(number), text)
 
+    def exit_code(self, number, container="restore"):
+        return self._processes[number, container].wait(PATIENCE_SECONDS)
+
     def await_prepared(self, number):
-        assert self._processes[number, "restore"].wait(PATIENCE_SECONDS) == 0, self.log(number)
+        assert self.exit_code(number) == 0, self.log(number)
 
     def run(self, number):
         """Start a member and its archiver once the init container has exited, as the kubelet would."""
@@ -352,6 +356,35 @@ def test_founders_that_start_early_do_not_make_the_last_one_wait(new_pods, tmp_p
     pods.run(2)
     pods.await_ready()
     assert "no cluster to restore" in pods.log(2)
+
+
+def test_an_archive_that_cannot_be_read_is_not_taken_for_none(new_pods, tmp_path):
+    pods, archive = new_pods("main", replicas=1, backup=BACKUP), tmp_path / "main/prod"
+    # Unlike a denied access, this error also reaches root.
+    archive.symlink_to("prod")
+    pods.start(0, "restore")
+    pods.await_log(0, os.strerror(errno.ELOOP))
+    archive.unlink()
+    pods.await_prepared(0)
+
+
+@pytest.mark.parametrize(
+    ("container", "values", "unreadable"),
+    [
+        ("restore", {"backup": BACKUP}, "main-0/data"),
+        ("zetcd", {}, "main-0/data"),
+        ("zetcd", {}, "founded"),
+    ],
+)
+def test_a_pod_that_cannot_tell_whether_it_has_served_fails(
+    new_pods, tmp_path, container, values, unreadable
+):
+    pods, path = new_pods("main", replicas=1, **values), tmp_path / "main" / unreadable
+    path.parent.mkdir(exist_ok=True)
+    path.symlink_to(path.name)
+    pods.start(0, container)
+    assert pods.exit_code(0, container) == 1
+    assert os.strerror(errno.ELOOP) in pods.log(0, container)
 
 
 def test_found_beside_does_not_cover_a_later_cluster_with_the_same_id(new_pods, tmp_path):

@@ -38,6 +38,7 @@ from zetcd.backup.member_state import MemberObservation
 from zetcd.backup.polls import Polls
 from zetcd.backup.repository import StoredArchive
 from zetcd.backup.survey import Survey, survey
+from zetcd.common.presence import matching
 from zetcd.common.scalars import Index, Revision
 from zetcd.core.archive.committed import committed_index
 from zetcd.core.archive.cover import Contents, restore_chains
@@ -605,7 +606,7 @@ class Archiver:
 
 def _acquire_hold(paths: MemberPaths) -> ArchiveHold:
     """Acquire the hold file that makes the member retain its log. Raises the same errors as `Archiver`."""
-    wal_file = min(paths.wal_dir.glob("*.wal"), default=None)
+    wal_file = min(matching(paths.wal_dir, "*.wal"), default=None)
     if wal_file is None:
         raise MemberNotReady(f"no write-ahead log found in {paths.wal_dir}")
     try:

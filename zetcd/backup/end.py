@@ -5,6 +5,7 @@ from __future__ import annotations
 from contextlib import closing
 from pathlib import Path
 
+from zetcd.common.presence import exists
 from zetcd.config import Config
 from zetcd.core.archive.hold import HOLD_NAME
 from zetcd.errors import DataDirMismatch
@@ -21,7 +22,7 @@ def end_archiving(config: Config) -> None:
         OSError: the member's archiver is still running, or the member must be notified but is not responding.
     """
     hold = Path(config.wal_dir) / HOLD_NAME
-    was_archived = hold.exists()
+    was_archived = exists(hold)
     if was_archived:
         try:
             with closing(ArchiveHold(hold.parent)):

@@ -37,6 +37,7 @@ import psutil
 from zetcd.commands.local_view import LocalView, view_for
 from zetcd.commands.status import local_configs
 from zetcd.commands.supervise import ACTORS, ActorProgram, supervise
+from zetcd.common.presence import matching
 from zetcd.config import Config
 from zetcd.errors import ConfigError, ExitCode, Problem, ZetcdError, require_asserts
 from zetcd.runtime.processes.process import (
@@ -165,7 +166,7 @@ def prepare(options: LocalOptions, directory: Path) -> list[LocalNode]:
         ConfigError: the directory contains a cluster with a different size or different ports, or a configuration file
             has been edited and is no longer valid.
     """
-    written = sorted(directory.glob("node*/config.toml"))
+    written = matching(directory, "node*/config.toml")
     if not written:
         for number in range(options.nodes):
             home = directory / f"node{number}"

@@ -15,6 +15,7 @@ import click
 lazy import msgspec
 
 from zetcd.commands.json_option import json_option
+from zetcd.common.presence import is_dir
 from zetcd.errors import ExitCode, WalCorruption
 lazy from zetcd.common.keys.encryption import key_name, key_of
 lazy from zetcd.core.wal.log_index import Location, LogIndex
@@ -99,7 +100,7 @@ def dump_command(
 def log_directory(directory: str) -> str:
     """Return the ``wal`` subdirectory of ``directory`` if it exists, or ``directory`` itself otherwise."""
     below = Path(directory) / "wal"
-    return str(below if below.is_dir() else Path(directory))
+    return str(below if is_dir(below) else Path(directory))
 
 
 def dump_rows(directory: str, *, with_entries: bool) -> Iterator[Row]:

@@ -11,6 +11,7 @@ from pathlib import Path
 from typing import Final, NamedTuple
 
 from zetcd.common.environment_file import Assignment, assignments
+from zetcd.common.presence import exists
 from zetcd.common.saved_text import plain_text
 from zetcd.config.loading import read_saved
 from zetcd.config.tree import Config
@@ -39,7 +40,7 @@ def setup_directory(config: Config) -> Path | None:
     """Return the directory that ``init`` or ``join`` wrote, or None if the member was set up in another way."""
     directory = Path(config.encryption_key_file).parent
     try:
-        is_set_up = config.encryption_key_file and (directory / CREDENTIALS_NAME).exists()
+        is_set_up = config.encryption_key_file and exists(directory / CREDENTIALS_NAME)
     except OSError:
         return None
     return directory if is_set_up else None

@@ -21,7 +21,7 @@ from pathlib import Path
 from typing import Final
 
 from zetcd.common.keys.unreadable import advice_for
-from zetcd.common.presence import is_dir
+from zetcd.common.presence import is_dir, matching
 from zetcd.common.saved_text import decode_text, with_newlines
 from zetcd.config.certificate_checks import check_default_urls, with_native_port_closed
 from zetcd.config.cross_checks import needed_limits, validate, validate_initial_member
@@ -156,7 +156,7 @@ def _has_member(data_dir: str) -> bool:
     return (
         is_dir(path / "member")
         or contains_log(str(path / "wal"))
-        or any(path.glob("before-recovery-*"))
+        or any(matching(path, "before-recovery-*"))
     )
 
 

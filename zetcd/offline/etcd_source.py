@@ -6,6 +6,7 @@ from collections.abc import Iterator
 from contextlib import suppress
 from pathlib import Path
 
+from zetcd.common.presence import is_dir, matching
 from zetcd.config import Config
 from zetcd.config.urls import parse_initial_cluster
 from zetcd.core.etcd_snapshot import etcd_log, v2_keys
@@ -21,7 +22,7 @@ def default_wal_dir(file: Path) -> Path | None:
 
 def has_log(directory: Path) -> bool:
     """Return whether ``directory`` contains etcd WAL files."""
-    return directory.is_dir() and bool(etcd_log.files_after(_names(directory), 0))
+    return is_dir(directory) and bool(etcd_log.files_after(_names(directory), 0))
 
 
 def missing_writes(reader: BoltReader, directory: Path) -> str:
@@ -59,7 +60,7 @@ def missing_v2_keys(file: Path, directory: Path) -> str:
 
 def _newest_v2_snapshot(directory: Path) -> tuple[int, list[str]]:
     """Return the index and the paths of the newest ``TERM-INDEX.snap``. Like etcd, skip unreadable files."""
-    for file in sorted(directory.glob("*-*.snap"), reverse=True):
+    for file in sorted(matching(directory, "*-*.snap"), reverse=True):
         with suppress(OSError, ValueError):
             return int(file.stem.partition("-")[2], 16), v2_keys.snapshot_paths(file.read_bytes())
     return 0, []

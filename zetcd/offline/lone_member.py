@@ -26,6 +26,7 @@ from typing import Final, NamedTuple
 import lmdb
 from msgspec.structs import replace
 
+from zetcd.common.presence import exists
 from zetcd.common.revisions import Recovery
 from zetcd.common.scalars import Index, NodeID
 from zetcd.config.loading import contains_log
@@ -161,7 +162,7 @@ def _log_file(paths: MemberPaths) -> Path:
     """Return a file of the member's log."""
     if contains_log(str(paths.wal_dir)):
         return min(e for e in paths.wal_dir.iterdir() if parse_segment_name(e.name) is not None)
-    if not (paths.wal_dir / HISTORY_NAME).exists():
+    if not exists(paths.wal_dir / HISTORY_NAME):
         raise no_log(paths)
     return paths.wal_dir / HISTORY_NAME
 

@@ -14,6 +14,7 @@ from functools import partial
 
 from msgspec.structs import replace
 
+from zetcd.common.presence import exists
 from zetcd.common.scalars import Index, NodeID, Term
 from zetcd.config.loading import contains_log
 from zetcd.core.apply.auth_tables import AuthTables
@@ -124,7 +125,7 @@ def dismiss(paths: MemberPaths, history_id: int) -> None:
     files = OSFileSystem()
     directory = str(paths.wal_dir)
     file = paths.wal_dir / HISTORY_NAME
-    if not file.exists():
+    if not exists(file):
         raise _unknown_history_error(history_id, HistoryState())
     with as_owner_of(paths.owned_file(file)), closing(DataDirectory.open(paths.data_dir)):
         log_id, state = read_history_file(files, directory)

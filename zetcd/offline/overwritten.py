@@ -19,6 +19,7 @@ from pathlib import Path
 import structlog
 from msgspec.structs import replace
 
+from zetcd.common.presence import exists, is_dir
 from zetcd.core.raft.lone_member import conf_after
 from zetcd.core.wal.record import TrailerRecord
 from zetcd.core.wal.segment import segment_name
@@ -47,7 +48,7 @@ def roll_back_to_copy(paths: MemberPaths) -> None:
         WalCorruption: the log is damaged from the very beginning.
         OSError: a disk operation failed.
     """
-    if paths.disk_store_dir.is_dir():
+    if is_dir(paths.disk_store_dir):
         lmdb_trust.distrust(paths.disk_store_dir)
     # This file may have been copied later than the last segment, which would then appear to have lost its end.
     (paths.wal_dir / SYNCED_NAME).unlink(missing_ok=True)
@@ -89,7 +90,7 @@ def _truncate(wal_dir: Path, name: str, offset: int) -> str:
     later = [each for each in segment_names(OSFileSystem(), str(wal_dir)) if each > name]
     aside = _move_aside(wal_dir, later, wal_dir)
     # Log recovery will extend the truncated segment back to its full size.
-    path = wal_dir / (name if (wal_dir / name).exists() else PREPARED_NAME)
+    path = wal_dir / (name if exists(wal_dir / name) else PREPARED_NAME)
     with path.open("r+b") as segment:
         segment.truncate(offset)
         os.fsync(segment.fileno())

@@ -7,6 +7,8 @@ from collections.abc import Callable, Iterator
 from contextlib import contextmanager
 from pathlib import Path
 
+from zetcd.common.presence import exists
+
 _ROOT = 0
 
 
@@ -37,7 +39,7 @@ def as_owner_of(path: Path) -> Iterator[None]:
 def outermost_new(*directories: Path) -> list[Path]:
     """Return the roots of the trees that filling ``directories`` will write, including any missing parents."""
     roots = {
-        next((parent for parent in reversed(each.parents) if not parent.exists()), each)
+        next((parent for parent in reversed(each.parents) if not exists(parent)), each)
         for each in map(Path.absolute, directories)
     }
     return sorted(each for each in roots if roots.isdisjoint(each.parents))

@@ -17,6 +17,7 @@ from typing import Final
 import lmdb
 
 from zetcd.common.keys.encryption import keys_of_environment
+from zetcd.common.presence import matching
 from zetcd.common.scalars import Index
 from zetcd.core.mvcc.state import load_state
 from zetcd.errors import NothingToRestore, ZetcdError
@@ -113,8 +114,9 @@ def unaccepted_loss(survey: Survey, command: str) -> ZetcdError:
         if end.lost_entries
         else "any later entries"
     )
+    unread = "".join(f". Not searched for more entries: {each}" for each in survey.unreadable)
     return type(error)(
-        f"{error.detail}. To recover the entries up to index {end.index} and accept the loss of {lost}, run "
+        f"{error.detail}{unread}. To recover the entries up to index {end.index} and accept the loss of {lost}, run "
         f"{command} with --min-index {end.index}"
     )
 
@@ -152,7 +154,7 @@ def recovered_store(
 
 def remove_rebuilt_stores(data_dir: Path) -> None:
     """Remove the copies that killed commands have left in a data directory, which the caller has locked."""
-    for each in data_dir.glob(f"{_REBUILT_PREFIX}*"):
+    for each in matching(data_dir, f"{_REBUILT_PREFIX}*"):
         shutil.rmtree(each, ignore_errors=True)
 
 

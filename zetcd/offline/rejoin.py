@@ -13,7 +13,7 @@ from enum import Enum, auto
 from pathlib import Path
 from typing import Final, NamedTuple
 
-from zetcd.common.presence import exists, is_file
+from zetcd.common.presence import exists, is_file, is_symlink, matching
 from zetcd.common.scalars import Index, NodeID
 from zetcd.config import Config
 from zetcd.config.loading import contains_log
@@ -69,7 +69,7 @@ def task_of(
     data_dir = Path(config.data_dir)
     if exists(data_dir / _PARTIAL):
         return RecoveryTask.REJOIN, Recoverable()
-    if any(data_dir.glob(f"{BEFORE_RECOVERY_NAME}-*")) and not contains_log(config.wal_dir):
+    if matching(data_dir, f"{BEFORE_RECOVERY_NAME}-*") and not contains_log(config.wal_dir):
         return RecoveryTask.NOTHING, Recoverable()
     members = candidates_at(config, progress).members
     own, history = members[0], read_history(_FILES, config.wal_dir)
@@ -128,7 +128,7 @@ def move_data_aside(paths: MemberPaths) -> list[Path]:
         paths.save_store()
         with as_owner_of(owned):
             _move(data_dir, ["member", "db", DAMAGED_NAME])
-            if wal_dir == data_dir / "wal" and not (wal_dir.is_mount() or wal_dir.is_symlink()):
+            if wal_dir == data_dir / "wal" and not (wal_dir.is_mount() or is_symlink(wal_dir)):
                 _move(data_dir, ["wal"])
                 return [_finish(data_dir)]
             names = [e.name for e in wal_dir.iterdir() if is_file(e) and e.name != LOCK_NAME]

@@ -12,6 +12,7 @@ from typing import Final
 import lmdb
 
 from zetcd.common.partial_file import PartialFile
+from zetcd.common.presence import exists
 from zetcd.config.loading import contains_log
 from zetcd.core.etcd_snapshot import Export
 from zetcd.errors import CorruptStore, DataDirMismatch
@@ -99,7 +100,7 @@ def defragment(paths: MemberPaths, progress: Progress = no_progress) -> tuple[in
         CorruptStore: the store is damaged.
         OSError: there is not enough disk space for a second copy of the store.
     """
-    if not (paths.store_dir / TABLES_NAME).exists() and not contains_log(str(paths.wal_dir)):
+    if not exists(paths.store_dir / TABLES_NAME) and not contains_log(str(paths.wal_dir)):
         raise no_log(paths)
     with lock_directories(paths):
         paths.save_store()

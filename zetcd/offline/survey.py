@@ -10,13 +10,14 @@ from __future__ import annotations
 import errno
 import os
 import sys
-from collections.abc import Mapping
+from collections.abc import Callable, Mapping
 from contextlib import closing
 from pathlib import Path
 from typing import Final
 
 import msgspec
 
+from zetcd.common.presence import exists, is_dir
 from zetcd.common.scalars import Index, NodeID, Revision, Term
 from zetcd.core.apply import Identity
 from zetcd.core.apply.tables import IDENTITY_KEY, load_members
@@ -33,7 +34,7 @@ from zetcd.offline.check.member_lock import MemberPaths
 from zetcd.offline.check.store import open_store, probe
 from zetcd.offline.log_salvage import intact_parts, run_of
 from zetcd.runtime.files.checkpoints import CheckpointFiles
-from zetcd.runtime.files.damaged_files import DAMAGED_NAME
+from zetcd.runtime.files.damaged_files import repairs_in
 from zetcd.runtime.files.durable import OSFileSystem
 from zetcd.runtime.files.stamps import MemberDirectories, is_overwritten
 from zetcd.runtime.lmdb import trust as lmdb_trust
@@ -52,8 +53,11 @@ class LogAbsent(DataDirMismatch):
 
 def why_untrusted(paths: MemberPaths, progress: Progress = no_progress) -> str:
     """Return the reason why a stopped member's store cannot be trusted, or an empty string if it is trustworthy."""
-    if not (paths.store_dir / TABLES_NAME).exists():
-        return f"no store found in {paths.store_dir}"
+    try:
+        if not exists(paths.store_dir / TABLES_NAME):
+            return f"no store found in {paths.store_dir}"
+    except OSError as error:
+        return f"the store is damaged: {_damage_of(error)}"
     if not lmdb_trust.is_trusted(paths.store_dir, lmdb_trust.trust_token(paths.store_dir)):
         return (
             f"the store in {paths.store_dir} may be missing recent writes: it was not closed cleanly, and the "
@@ -70,7 +74,7 @@ def read_verified_log(paths: MemberPaths, progress: Progress = no_progress) -> L
         WalCorruption: the log is damaged. The error message gives the location and suggests other ways to recover.
     """
     try:
-        log = read_log(_FILES, str(paths.wal_dir), progress) if paths.wal_dir.is_dir() else None
+        log = read_log(_FILES, str(paths.wal_dir), progress) if is_dir(paths.wal_dir) else None
     except (WalCorruption, OSError) as error:
         raise WalCorruption(f"{_damage_of(error)}; {ALTERNATIVES_HINT}") from error
     if log is None:
@@ -123,6 +127,8 @@ class Survey:
         #: The reason why the member's store is unusable, or empty if it is usable.
         self.store_problem = ""
         self.checkpoint_problems: list[str] = []
+        #: The errors of directories that could not be searched.
+        self.unreadable: list[str] = []
         #: The highest term found in any of the logs.
         self.term: Term = 0
         self.runs: dict[LogRun, LogContent] = {}
@@ -224,17 +230,25 @@ class Survey:
 
     def _find_set_aside(self) -> None:
         had_identity = self.identity is not None
-        for directory in _set_aside(self.paths.wal_dir):
+        for directory in reversed(self._look(repairs_in, self.paths.wal_dir) or []):
             self._salvage(directory, RecoverySource.LOG_SET_ASIDE)
-        for directory in _set_aside(self.paths.data_dir):
-            if (directory / TABLES_NAME).exists() and not probe(directory, self.progress):
+        for directory in reversed(self._look(repairs_in, self.paths.data_dir) or []):
+            if self._look(exists, directory / TABLES_NAME) and not probe(directory, self.progress):
                 self._add_store(directory, RecoverySource.STORE_SET_ASIDE)
             self._add_checkpoints(directory, RecoverySource.CHECKPOINT_SET_ASIDE)
         if not had_identity:
             self._add_checkpoints(self.paths.checkpoint_dir, RecoverySource.CHECKPOINT)
 
+    def _look[T](self, find: Callable[[Path], T], path: Path) -> T | None:
+        """Return None if the disk has lost a directory, which must not block a recovery from the others."""
+        try:
+            return find(path)
+        except OSError as error:
+            self.unreadable.append(_damage_of(error))
+            return None
+
     def _salvage(self, directory: Path, source: RecoverySource) -> None:
-        if directory.is_dir():
+        if self._look(is_dir, directory):
             for part in intact_parts(_FILES, str(directory), self.progress):
                 self._add_log(part, source)
 
@@ -269,11 +283,6 @@ class Survey:
                     files,
                     name,
                 )
-
-
-def _set_aside(parent: Path) -> list[Path]:
-    """Return the directories of files set aside by repairs, grouped by kind and sorted newest first."""
-    return sorted(filter(Path.is_dir, (parent / DAMAGED_NAME).glob("*-*")), reverse=True)
 
 
 def _main(supervisor_pid: str, data_dir: str, wal_dir: str) -> None:

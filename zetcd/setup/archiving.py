@@ -12,6 +12,7 @@ from msgspec.structs import replace
 
 from zetcd.backup.maintenance import BASE_TASK
 from zetcd.common.environment_file import assignments, unescape
+from zetcd.common.presence import exists
 from zetcd.common.saved_text import plain_text
 from zetcd.config import Config
 from zetcd.config.installation import (
@@ -64,7 +65,7 @@ def _editable_text(variables: dict[str, str]) -> str:
 def with_edits(host: Host, secret: ClusterSecret) -> ClusterSecret:
     """Return the secret with the credentials that the archiver uses, which an administrator may have edited."""
     path = host.directory / CREDENTIALS_NAME
-    text = plain_text(read_saved(path), path).removeprefix(_FIRST_LINE) if path.exists() else ""
+    text = plain_text(read_saved(path), path).removeprefix(_FIRST_LINE) if exists(path) else ""
     if not text.strip() or text == environment_text(secret.archive.variables):
         return secret
     for warning in comment_warnings(text, path):
@@ -85,7 +86,7 @@ def with_edits(host: Host, secret: ClusterSecret) -> ClusterSecret:
 def write_retention(host: Host, retention: str) -> None:
     """Create the file that contains the archiver's retention flags, or make it readable for systemd and shells."""
     path = host.directory / units.RETENTION_NAME
-    if not path.exists():
+    if not exists(path):
         host.write(path, _editable_text({units.RETENTION_VARIABLE: retention}), FileMode.MEMBER)
     else:
         host.write(path, plain_text(read_saved(path), path), FileMode.MEMBER)
@@ -94,7 +95,7 @@ def write_retention(host: Host, retention: str) -> None:
 def install_unit(host: Host, recipient: str) -> None:
     """Install the archiver's unit. A unit that names an archive itself is set aside, and its main flags are kept."""
     path = host.unit_file(units.ARCHIVER)
-    text = path.read_text(errors="replace") if path.exists() else ""
+    text = path.read_text(errors="replace") if exists(path) else ""
     is_outdated = bool(text) and TARGET_NAME not in text
     write_retention(
         host, units.inherited_flags(text, recipient) if is_outdated else units.RETENTION

@@ -18,6 +18,7 @@ import click
 from zetcd.client import Client, ClientOptions
 from zetcd.client.web import TlsOptions, parse_web_address
 from zetcd.common.name_lookup import in_url
+from zetcd.common.presence import exists
 from zetcd.config import Config
 from zetcd.config.urls import PEER_SCHEMES, HostPort, parse_initial_cluster, parse_url
 from zetcd.errors import ZetcdError
@@ -83,7 +84,7 @@ def _recorded_addresses(host: Host, config: Config, local: Verdict | None) -> li
     if not listed:
         for urls in (config.join, *parse_initial_cluster(config.initial_cluster).values()):
             found.update(map(_address, urls))
-        endpoints = own_secret(host).endpoints if host.secret_file.exists() else ()
+        endpoints = own_secret(host).endpoints if exists(host.secret_file) else ()
         found.update(HostPort(e.host, e.port + 1) for e in map(parse_web_address, endpoints))
     return sorted(found)
 
@@ -144,7 +145,7 @@ def _verdict_at(host: Host, config: Config, peer: HostPort) -> Verdict | None:
     """Ask the member at a peer address for its verdict, assuming that its ports are arranged like this member's."""
     security = config.client_transport_security
     files = security.cert_file, security.key_file
-    if host.secret_file.exists():
+    if exists(host.secret_file):
         files = f"{host.directory}/root.crt", f"{host.directory}/root.key"
     # A machine that has moved has a certificate for its old address. The request contains no secret.
     tls = TlsOptions(cert_file=files[0], key_file=files[1], skips_verification=True)

@@ -21,6 +21,7 @@ from typing import NamedTuple
 from zetcd.client import Client
 from zetcd.client.requests import prefix_end
 from zetcd.common.keys import authority
+from zetcd.common.presence import exists, matching
 from zetcd.core.auth.grants import ROOT
 from zetcd.errors import ExitCode
 from zetcd.messages.auth import Permission, PermissionType
@@ -100,7 +101,7 @@ def _check_name_is_free(client: Client, order: Grant, *, has_user: bool, has_rol
     permissions = client.role_get(name).permissions if has_role else ()
     is_admin = ROOT in client.user_get(name).roles
     is_same = (order.permission in permissions) if order.permission else is_admin and has_role
-    is_unfinished = not (permissions or is_admin) and (order.directory / _OWNER_FILE).exists()
+    is_unfinished = not (permissions or is_admin) and exists(order.directory / _OWNER_FILE)
     if name == ROOT or not (is_same or is_unfinished):
         raise SetupError(
             f"the name {name} is already in use with different permissions; choose another name, or change the "
@@ -110,8 +111,8 @@ def _check_name_is_free(client: Client, order: Grant, *, has_user: bool, has_rol
 
 def _claim(output: Host, owner: str) -> None:
     file = output.directory / _OWNER_FILE
-    is_own = file.exists() and file.read_bytes() == owner.encode()
-    if not is_own and any(output.directory.glob("[!.]*")):
+    is_own = exists(file) and file.read_bytes() == owner.encode()
+    if not is_own and matching(output.directory, "[!.]*"):
         raise SetupError(
             f"{output.directory} already contains other files; specify a new directory with --out"
         )
@@ -153,7 +154,7 @@ def _print_summary(order: Grant, members: Sequence[Member], expires: float) -> N
         if order.prefix is None
         else f"{verb} keys with the prefix {order.prefix.decode(errors='replace')!r}"
     )
-    has_password = (order.directory / "password").exists()
+    has_password = exists(order.directory / "password")
     password = (
         "stored in the file 'password'" if has_password else "issued when access was first granted"
     )

@@ -19,7 +19,7 @@ from enum import IntEnum
 from pathlib import Path
 from typing import Final
 
-from zetcd.common.presence import exists, is_dir
+from zetcd.common.presence import exists, is_dir, is_symlink
 from zetcd.errors import ExitCode
 from zetcd.runtime.files.durable import OSFileSystem
 from zetcd.setup.report import SetupError, print_line
@@ -152,7 +152,7 @@ class Host:
         old = key_file.read_bytes() if exists(key_file) else b""
         is_changed = old != key and self.announce_change(f"write {key_file}")
         if is_changed and key not in old:
-            if old and exists(path) and not is_public and not path.is_symlink():
+            if old and exists(path) and not is_public and not is_symlink(path):
                 if (present := path.read_bytes()) not in old:
                     self._replace(key_file, old + b"\n" + present, owners)
                 link = _partial_for(path)
@@ -236,7 +236,7 @@ class Host:
             os.chown(parent, 0, 0)
             parent.chmod(0o700)
         try:
-            if directory.is_symlink() and directory.lstat().st_uid != 0:
+            if is_symlink(directory) and directory.lstat().st_uid != 0:
                 text = f"{directory} is a symbolic link that root did not create; remove it"
                 raise SetupError(text, ExitCode.DATA_DIR)
             yield
@@ -317,7 +317,7 @@ def _keep_access(path: Path, replacement: int, readers: FileMode) -> None:
     A symbolic link passes on nothing, except for the one that `Host.write_pair` makes.
     """
     is_key = path.suffix == ".key" and exists(path)
-    if path.is_symlink() and str(path.readlink()) == f"{path.stem}.key":
+    if is_symlink(path) and str(path.readlink()) == f"{path.stem}.key":
         path = path.with_suffix(".key")
     with suppress(FileNotFoundError, PermissionError):
         found = (path if exists(path) else path.with_suffix(".crt")).lstat()

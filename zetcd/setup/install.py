@@ -18,7 +18,7 @@ from pathlib import Path
 from typing import Final, NamedTuple
 
 from zetcd.backup.stores.directory import ROOT_SQUASH_ADVICE
-from zetcd.common.presence import exists, is_dir
+from zetcd.common.presence import exists, is_dir, matching
 from zetcd.common.saved_text import decode_text
 from zetcd.config import Config, config_from_table, load_config
 from zetcd.config.installation import KEYS_FOLDER
@@ -60,7 +60,7 @@ def saved_secret(host: Host) -> ClusterSecret | None:
     """
     if exists(host.secret_file):
         return archiving.with_edits(host, read_secret(host.secret_file))
-    present = [path for pattern in _OWN_FILES for path in host.directory.glob(pattern)]
+    present = [path for pattern in _OWN_FILES for path in matching(host.directory, pattern)]
     if present:
         text = f"{present[0]} was not created by zetcd init or zetcd join and will not be overwritten; move it aside"
         raise SetupError(text, ExitCode.CONFIG)

@@ -15,6 +15,7 @@ from typing import Final
 from msgspec.structs import replace
 
 from zetcd.client import Client
+from zetcd.common.presence import exists
 from zetcd.config import Config
 from zetcd.config.shared import changed_settings
 from zetcd.errors import ExitCode
@@ -69,7 +70,7 @@ def join(host: Host, place: MemberAddress, secret_file: Path, replaced: str) -> 
     archiving.confirm(host, secret, config)
     install.print_memory_budget(config)
     # With --dir, the given secret file may belong to another member on this machine.
-    is_in_use = not host.is_system and secret_file.with_name(host.config_file.name).exists()
+    is_in_use = not host.is_system and exists(secret_file.with_name(host.config_file.name))
     if not (host.is_dry_run or is_in_use or secret_file.samefile(host.secret_file)):
         print_line(f"Delete {secret_file}. This machine now has its own copy in {host.directory}.")
 
@@ -121,7 +122,7 @@ def _secret_to_use(host: Host, secret_file: Path) -> ClusterSecret:
 
 def _existing_member(host: Host, config: Config, members: Sequence[Member]) -> Member | None:
     """Return the member that was previously started on this machine, or None if there is none."""
-    if not host.config_file.exists():
+    if not exists(host.config_file):
         install.require_no_data(config)
     if not install.data_files(config):
         return None

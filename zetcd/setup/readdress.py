@@ -15,6 +15,7 @@ from typing import Final
 from msgspec.structs import replace
 
 from zetcd.common.name_lookup import in_url
+from zetcd.common.presence import exists
 from zetcd.config import Config, config_from_table, load_config
 from zetcd.config.loading import read_text
 from zetcd.config.urls import PEER_SCHEMES, format_initial_cluster, parse_url
@@ -47,14 +48,14 @@ def readdress(host: Host, arguments: Sequence[str]) -> None:
     config = config_from_table(tomllib.loads(new_text))
     require_no_clone(host, old, urls, verdict)
     print_line("Only addresses and certificates change. No data is lost.")
-    is_service = host.is_system and host.secret_file.exists()
+    is_service = host.is_system and exists(host.secret_file)
     if new_text != text:
         if is_service:
             # Stop first, so that an interrupted run cannot leave the member running with its old addresses.
             host.run("systemctl", "stop", "zetcd")
         host.write(host.directory / "config.toml.before-readdress", text, FileMode.MEMBER)
         host.write(host.config_file, new_text, FileMode.MEMBER)
-    secret = _update_files(host, config, urls) if host.secret_file.exists() else None
+    secret = _update_files(host, config, urls) if exists(host.secret_file) else None
     if secret is None and config.peer_transport_security.cert_file:
         print_line(
             "Replace this member's certificates with ones that are valid for its new address."

@@ -22,6 +22,7 @@ from zetcd.backup import catalog
 from zetcd.backup.stores.age_keys import Identities, encryptor_for, identity_lines
 from zetcd.backup.stores.object_store import ObjectStore
 from zetcd.backup.stores.opening import destination_of, open_store
+from zetcd.common.presence import exists, is_dir
 from zetcd.config.installation import KEYS_FOLDER, MOVED_SUFFIX
 from zetcd.errors import ArchiveMismatch, ExitCode, InvalidArgument
 from zetcd.messages.request_text import printable
@@ -240,13 +241,13 @@ def _without_padding(url: str, other_lines: list[str]) -> str:
     if url == trimmed or not url.isprintable():
         return trimmed
     if url.startswith("/"):
-        return url if Path(url).is_dir() else trimmed
+        return url if is_dir(Path(url)) else trimmed
     return trimmed if any(each != each.rstrip() for each in other_lines) else url
 
 
 def make_recovery_file(host: Host, path: Path, url: str) -> str:
     """Create a recovery file, or reuse the one left by an interrupted run, and return its public key."""
-    if path.exists():
+    if exists(path):
         if archive_named_in(path) != url:
             text = f"{path} is the recovery file for a different archive; move it to a safe place first"
             raise SetupError(text, ExitCode.CONFIG)

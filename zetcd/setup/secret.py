@@ -13,6 +13,7 @@ import msgspec
 
 from zetcd.common.keys import authority
 from zetcd.common.keys.curve import KeyPair
+from zetcd.common.presence import exists
 from zetcd.common.saved_text import plain_text
 from zetcd.config import load_config
 from zetcd.errors import ExitCode
@@ -198,12 +199,12 @@ def own_secret(host: Host) -> ClusterSecret:
 
     The member's own address is taken from ``config.toml``, because the administrator may have changed it there.
     """
-    if host.recovery_file.exists():
+    if exists(host.recovery_file):
         print_line(
             f"Warning: {host.recovery_file} can be used to decrypt the archive. Move it to a location outside "
             "the cluster."
         )
-    if host.secret_file.exists() and (secret := read_secret(host.secret_file)).cluster_id:
+    if exists(host.secret_file) and (secret := read_secret(host.secret_file)).cluster_id:
         own = load_config(host.config_file).advertise_client_urls[:1]
         return msgspec.structs.replace(
             secret, endpoints=tuple(dict.fromkeys(own + secret.endpoints))

@@ -31,7 +31,7 @@ from typing import Final, NoReturn
 import structlog
 
 from zetcd.common.name_lookup import NameLookups
-from zetcd.common.presence import is_dir
+from zetcd.common.presence import is_dir, matching
 from zetcd.common.scalars import NodeID
 from zetcd.config import Config
 from zetcd.config.loading import contains_log
@@ -106,7 +106,7 @@ def _joined_identity(config: Config, found: JoinIdentity) -> Config:
 def _former_id(config: Config) -> NodeID:
     """Return the id in the log that `zetcd recover` has moved aside, or 0 if the node has a log again."""
     for parent, log in ((config.data_dir, "wal"), (config.wal_dir, "")):
-        for aside in sorted(Path(parent).glob(f"{BEFORE_RECOVERY_NAME}-*"), reverse=True):
+        for aside in sorted(matching(Path(parent), f"{BEFORE_RECOVERY_NAME}-*"), reverse=True):
             with suppress(WalCorruption):
                 if not contains_log(config.wal_dir) and (identity := log_identity(aside / log)):
                     return identity.member_id

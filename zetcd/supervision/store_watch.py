@@ -5,6 +5,7 @@ from __future__ import annotations
 from pathlib import Path
 from typing import Final
 
+from zetcd.common.presence import exists
 from zetcd.config import Config
 from zetcd.messages.damage import DamageFound, Part
 from zetcd.runtime.lmdb.file_names import TABLES_NAME
@@ -31,7 +32,11 @@ class StoreMonitor:
             return None
         self._next_check = now + _INTERVAL_SECONDS
         paths = (Path(self._config.store_dir(), name) for name in _STORE_FILES)
-        missing = next((each for each in paths if not each.exists()), None)
+        try:
+            missing = next((each for each in paths if not exists(each)), None)
+        except OSError:
+            # This is no removal. The actors report a store that they cannot read.
+            missing = None
         is_confirmed = missing is not None and self._was_missing
         self._was_missing = missing is not None and not is_confirmed
         return DamageFound(Part.STORE, f"{missing} was removed") if is_confirmed else None

@@ -19,7 +19,10 @@ from contextlib import suppress
 from http.client import HTTPException
 from pathlib import Path
 
+from zetcd.common.presence import exists
+
 PAUSE_SECONDS = 3
+DATA = Path("/var/lib/zetcd/data")
 DIRECTORY = Path("/etc/zetcd/founded")
 RECORD = DIRECTORY / "served"
 
@@ -39,7 +42,7 @@ def serves(address):
 
 def await_cluster(others, namespace, name):
     is_told = False
-    while RECORD.exists() and not any(map(serves, others)):
+    while exists(RECORD) and not any(map(serves, others)):
         if not is_told:
             print(
                 "Waiting: this volume is empty, no member is serving, and the cluster has served before. "
@@ -73,7 +76,7 @@ def write_record(namespace, name):
 def record_service(address, namespace, name):
     """Write the record as soon as this member serves, and give up only if the member has ended."""
     member, failures, retry_at = os.getppid(), 0, 0.0
-    while os.getppid() == member and not RECORD.exists():
+    while os.getppid() == member and not exists(RECORD):
         if time.monotonic() >= retry_at and serves(address):
             try:
                 write_record(namespace, name)
@@ -97,8 +100,8 @@ if __name__ == "__main__":
     pod, plan, command = sys.argv[1], json.loads(sys.argv[2]), sys.argv[3:]
     own = plan["members"].pop(pod)
     config_map = os.environ["POD_NAMESPACE"], plan["configMap"]
-    if not any(Path("/var/lib/zetcd/data").glob("*")):
+    if not (exists(DATA) and any(DATA.iterdir())):
         await_cluster(plan["members"].values(), *config_map)
-    if RECORD.exists() or os.fork():
+    if exists(RECORD) or os.fork():
         os.execvp(command[0], command)
     record_service(f"127.0.0.1:{own.rpartition(':')[2]}", *config_map)

@@ -23,6 +23,8 @@ import threading
 import time
 from pathlib import Path
 
+from zetcd.common.presence import exists, is_dir
+
 PAUSE_SECONDS = 3
 #: Number of checks that must find a majority of members without data. One check is not enough, because this state also
 #: occurs briefly during bootstrap.
@@ -53,7 +55,7 @@ def ask(address, path):
 
 def remove(*names):
     for path in map(Path, filter(None, names)):
-        shutil.rmtree(path) if path.is_dir() else path.unlink(missing_ok=True)
+        shutil.rmtree(path) if is_dir(path) else path.unlink(missing_ok=True)
 
 
 def lasting_name(archive):
@@ -86,7 +88,7 @@ class Volume:
             time.sleep(PAUSE_SECONDS)
 
     def prepare(self, command):
-        if Path("data/wal").is_dir():
+        if is_dir(Path("data/wal")):
             say("This member has data: nothing is restored.")
             return
         if not command:
@@ -95,7 +97,7 @@ class Volume:
             return
         if snapshot := self.plan["snapshot"]:
             text = f"Waiting for {snapshot}; `helm get notes` shows how to copy it."
-            self.wait(lambda: not Path(snapshot).exists() and text)
+            self.wait(lambda: not exists(Path(snapshot)) and text)
             restore(command)
         elif self.pod == min(self.members):
             self.restore_first(command)
@@ -127,7 +129,7 @@ class Volume:
         url, accepted = self.plan["archive"], self.plan["foundBeside"]
         outdated = "Waiting: `restore` may be outdated, because"
         if not url:
-            return RECORD.exists() and (
+            return exists(RECORD) and (
                 f"{outdated} this release has served before. To restore that point anyway: kubectl -n "
                 f"""{os.environ["POD_NAMESPACE"]} patch configmap {self.plan["configMap"]} -p '{{"data":null}}'"""
             )
@@ -150,8 +152,11 @@ class Volume:
     def served_clusters(self):
         """Return the clusters in `backup.to` that have been in use, each from old to new, and any error."""
         url = self.plan["archive"]
-        if url.startswith("/") and not Path(url).exists():
-            return [], ""
+        try:
+            if url.startswith("/") and not exists(Path(url)):
+                return [], ""
+        except OSError as error:
+            return [], str(error)
         listed = subprocess.run(
             ["zetcd", "backup", "list", url, "--json"],
             env=os.environ | {"ZETCD_BACKUP_WRITE_CHECK": "1"},
@@ -182,7 +187,7 @@ class Volume:
         self.leave_if_served()
         file = Path("point")
         # Reuse the restore point from an interrupted attempt, because other members may already have it.
-        earlier, _, point = (file.read_text() if file.exists() else "").partition("\n")
+        earlier, _, point = (file.read_text() if exists(file) else "").partition("\n")
         point = point if earlier == json.dumps(command) else ""
         reached, cluster_id = restore(at(point, command))
         if not point:

@@ -5,7 +5,10 @@ Exporting the member or forcing a new cluster must recover all of that data.
 
 from __future__ import annotations
 
+import errno
+import os
 import random
+from contextlib import closing
 
 import pytest
 
@@ -29,7 +32,9 @@ from zetcd.offline.candidates import candidates_at
 from zetcd.offline.check import CheckResult, check_member
 from zetcd.offline.check.log_check import no_progress
 from zetcd.offline.lone_member import force_single_member
+from zetcd.offline.rebuild import unaccepted_loss
 from zetcd.offline.stopped import defragment
+from zetcd.offline.survey import Survey
 from zetcd.runtime.files.damaged_files import set_aside, set_log_aside
 from zetcd.runtime.files.durable import OSFileSystem
 
@@ -203,3 +208,27 @@ def test_defragmentation_reports_the_progress_of_its_scrub(tmp_path):
     defragment(files.paths, lambda what, done, total: seen.append((what, done / total)))
     scrubbed = [share for what, share in seen if what == seen[0][0]]
     assert scrubbed[0] < scrubbed[-1] == 1
+
+
+@pytest.mark.parametrize("number", [errno.EIO, errno.EACCES])
+def test_files_set_aside_that_cannot_be_listed_are_not_taken_for_none(
+    tmp_path, monkeypatch, number
+):
+    files = files_of(tmp_path, LOG, commit=LAST)
+    damage_entry(files, 10)
+    lost, scandir = str(files.paths.data_dir / "damaged"), os.scandir
+
+    def failing(path):
+        if str(path) == lost:
+            raise OSError(number, os.strerror(number), lost)
+        return scandir(path)
+
+    monkeypatch.setattr(os, "scandir", failing)
+    if number == errno.EACCES:
+        with pytest.raises(PermissionError):
+            Survey(files.paths)
+    else:
+        # What the disk has lost does not block a recovery from the rest.
+        with closing(Survey(files.paths)) as survey:
+            assert survey.recovery.recoverable.index == 9
+            assert lost in unaccepted_loss(survey, "zetcdutl export").detail

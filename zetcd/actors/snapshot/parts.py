@@ -18,6 +18,7 @@ from zetcd.actors.snapshot.replaced_stores import ReplacedStores
 from zetcd.actors.snapshot.space_watch import SpaceMonitor
 from zetcd.actors.snapshot.store_view import StoreView
 from zetcd.actors.snapshot.transfer import SnapshotTransfer
+from zetcd.common.presence import matching
 from zetcd.common.scalars import Revision
 from zetcd.config import Config
 from zetcd.core.checkpoint.checkpoint_format import INCOMING_PREFIX
@@ -134,11 +135,17 @@ def old_files_part(config: Config, mailbox: Mailbox) -> Part:
     """Return the actor part that relays `ReplaceFiles`, and adds the files that nothing replaces to the answer."""
 
     def on_replaced(replaced: FilesReplaced) -> None:
-        paths = {
-            *set_aside_in(Path(config.data_dir)),
-            *set_aside_in(Path(config.wal_dir)),
-            *Path(config.snapshot_dir()).glob(f"{INCOMING_PREFIX}*"),
-        }
+        paths = set[Path]()
+        for directory, find in (
+            (config.data_dir, set_aside_in),
+            (config.wal_dir, set_aside_in),
+            (config.snapshot_dir(), partial(matching, pattern=f"{INCOMING_PREFIX}*")),
+        ):
+            try:
+                paths.update(find(Path(directory)))
+            except OSError as error:
+                # A directory that cannot be listed may hold such files too.
+                paths.add(Path(error.filename or directory))
         mailbox.send(APPLY, FilesReplaced(replaced.index, tuple(sorted(map(str, paths)))))
 
     return Part(

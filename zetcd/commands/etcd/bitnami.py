@@ -15,6 +15,7 @@ import structlog
 from zetcd.commands.etcd.command_line import variable_of
 from zetcd.commands.etcd.flags import FLAGS
 from zetcd.commands.etcd.settings import LauncherError, Settings
+from zetcd.common.presence import is_file
 from zetcd.config import Config
 from zetcd.config.loading import contains_log
 
@@ -73,7 +74,7 @@ def read_variables(given: Mapping[str, str], config_file: Path = _CONFIG_FILE) -
         )
     if not password.isprintable():
         raise LauncherError(f"{_PASSWORD} contains a line break or another unprintable character")
-    if is_bitnami and config_file.is_file():
+    if is_bitnami and is_file(config_file):
         environment.setdefault(variable_of("config-file"), str(config_file))
     return Variables(environment, password, is_bitnami)
 

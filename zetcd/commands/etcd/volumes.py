@@ -16,7 +16,7 @@ from typing import Final
 import structlog
 
 from zetcd.commands.etcd.settings import LauncherError, Settings
-from zetcd.common.presence import exists, is_dir
+from zetcd.common.presence import exists, is_dir, matching
 from zetcd.config import Config
 from zetcd.config.loading import contains_log
 from zetcd.runtime.files.damaged_files import BEFORE_RECOVERY_NAME
@@ -167,9 +167,9 @@ def _is_unused(volume: Path) -> bool:
 def _resume_import(imported: Path, *, is_joining: bool) -> bool:
     """Return whether the member belongs in the import's directory, and prepare that if the cluster is to refill it."""
     aside = f"{BEFORE_RECOVERY_NAME}-*"
-    if is_dir(imported / "member") or any(imported.glob(aside)):
+    if is_dir(imported / "member") or matching(imported, aside):
         return True
-    if is_joining and (is_dir(imported) or any(imported.parent.glob(f"{IMPORTED}.{aside}"))):
+    if is_joining and (is_dir(imported) or any(matching(imported.parent, f"{IMPORTED}.{aside}"))):
         imported.mkdir(mode=0o700, exist_ok=True)
         record_import(imported)
         return True

@@ -28,6 +28,7 @@ from zetcd.commands.recovery.survivor import (
     obstacles_of,
     read_source,
 )
+from zetcd.common.presence import is_dir
 from zetcd.config.installation import setup_directory
 from zetcd.errors import DataDirMismatch, ExitCode, NotArchived, WalCorruption, ZetcdError, cause_of
 from zetcd.messages.request_text import printable
@@ -50,7 +51,7 @@ def show_plan(
     flags = [*(("--wal-dir", wal_dir) if wal_dir else ()), *(("--archive", url) if url else ())]
     command = shlex.join(["zetcd", "recover", *map(str, sources), *flags])
     sources = sorted(sources, key=lambda each: each.suffix == ".json") or [_own_source()]
-    if wal_dir is not None and sum(each.is_dir() for each in sources) != 1:
+    if wal_dir is not None and sum(is_dir(each) for each in sources) != 1:
         raise click.UsageError("--wal-dir requires exactly one data directory")
     seen = Situation(command, sources[0], url=url or "")
     if seen.source.suffix != ".json":
@@ -101,7 +102,7 @@ def _read_members(seen: Situation, sources: Sequence[Path], wal_dir: str | None)
                 if source.suffix != ".json":
                     seen.local = seen.local or reports[-1].members[0]
     _refuse_twins(reports)
-    if reports and seen.local and seen.config and not seen.source.is_dir() and len(sources) == 1:
+    if reports and seen.local and seen.config and not is_dir(seen.source) and len(sources) == 1:
         # A power failure leaves no store, which has the names.
         reports.insert(
             0, Candidates(reports[0].cluster_id, (Candidate(seen.local.id, seen.config.name),))

@@ -19,6 +19,7 @@ import msgspec
 from zetcd.commands.full_disk import full_disks
 from zetcd.commands.json_option import json_option
 from zetcd.commands.progress_bars import ProgressBars
+from zetcd.common.presence import exists, is_dir
 from zetcd.config import Config, config_from_table, load_config
 from zetcd.config.installation import setup_directory
 from zetcd.config.loading import read_text
@@ -68,7 +69,7 @@ def survivor_command(sources: tuple[Path, ...], wal_dir: str | None, *, is_json:
     """
     try:
         sources = sources or (default_source(),)
-        if wal_dir is not None and sum(each.is_dir() for each in sources) != 1:
+        if wal_dir is not None and sum(is_dir(each) for each in sources) != 1:
             raise click.UsageError(
                 "--wal-dir requires SOURCES to include exactly one data directory"
             )
@@ -92,7 +93,7 @@ def survivor_command(sources: tuple[Path, ...], wal_dir: str | None, *, is_json:
 def default_source() -> Path:
     """Return the data directory or configuration file to use if none is given."""
     for each in _DEFAULT_SOURCES:
-        if each.exists():
+        if exists(each):
             return each
     running = [each.status for each in query_running()]
     if len(running) == 1 and running[0] is not None:
@@ -104,7 +105,7 @@ def default_source() -> Path:
 
 def read_source(source: Path, wal_dir: str | None, bars: ProgressBars) -> Candidates:
     """Return the report in a JSON file, or make one for a configuration file or a data directory."""
-    if source.is_dir() or source.suffix != ".json":
+    if is_dir(source) or source.suffix != ".json":
         return candidates_at(config_of(source, wal_dir), bars.record)
     try:
         return msgspec.json.decode(read_text(source), type=Candidates)
@@ -116,7 +117,7 @@ def read_source(source: Path, wal_dir: str | None, bars: ProgressBars) -> Candid
 
 def config_of(source: Path, wal_dir: str | None) -> Config:
     """Load a configuration file and use its encryption key, or make a configuration for a data directory."""
-    if source.is_dir():
+    if is_dir(source):
         return config_from_table(
             {"data-dir": str(source), "wal-dir": wal_dir or str(source / "wal")}
         )
@@ -128,7 +129,7 @@ def config_of(source: Path, wal_dir: str | None) -> Config:
 
 def configs_of(sources: Sequence[Path], wal_dir: str | None) -> list[Config]:
     """Return the configuration of each source that is not a report."""
-    return [config_of(e, wal_dir) for e in sources if e.is_dir() or e.suffix != ".json"]
+    return [config_of(e, wal_dir) for e in sources if is_dir(e) or e.suffix != ".json"]
 
 
 def obstacles_of(found: Candidates, configs: Sequence[Config]) -> Obstacles:
@@ -251,7 +252,7 @@ def _advice_for_all(found: Candidates, source: Path) -> Iterator[str]:
     best = found.members[0]
     command = recover_line(found, best, source)
     is_service = source == SERVICE_CONFIG
-    has_archiver = is_service and source.with_name("archive.env").exists()
+    has_archiver = is_service and exists(source.with_name("archive.env"))
     units = "zetcd zetcd-archive" if has_archiver else "zetcd"
     yield f"The best survivor is {best.label}. Any write that it lacks will be lost."
     yield "If the members cannot elect a leader, stop all of them" + (":" if is_service else ".")

@@ -12,6 +12,7 @@ from pathlib import Path
 from typing import Final
 
 from zetcd.common.go_text import os_error_text
+from zetcd.common.presence import exists, is_dir
 from zetcd.config.loading import contains_log
 from zetcd.core.etcd_snapshot.bolt import BoltReader
 from zetcd.core.etcd_snapshot.buckets import DIGEST_BYTES, SECTOR_BYTES
@@ -99,13 +100,13 @@ def store_in(directory: Path) -> Path:
     file = directory / "member" / "snap" / "db"
     if has_etcd_store(directory):
         return file
-    if contains_log(str(directory / "wal")) and (directory / "member").is_dir():
+    if contains_log(str(directory / "wal")) and is_dir(directory / "member"):
         raise UnreadableFile(
             f"{directory} is a zetcd data directory, not an etcd data directory; {_EXPORT}"
         )
     if any(directory.glob("*/log/*.zlog*")):
         raise UnreadableFile(f"{directory} is an archive, not an etcd data directory; {_RESTORE}")
-    if file.exists():
+    if exists(file):
         raise UnreadableFile(f"{file} is blank, because etcd has never served from {directory}")
     return file
 

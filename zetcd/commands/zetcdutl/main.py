@@ -34,6 +34,7 @@ from zetcd.commands.zetcdutl.new_member import (
 )
 from zetcd.common.go_text import duration_text, os_error_text, parse_duration, size_text
 from zetcd.common.keys.encryption import EXPORT_NOTE, keys_of_environment
+from zetcd.common.presence import is_dir
 from zetcd.common.revisions import DEFAULT_BUMP, FLOOR_MAX, MOVE, clock_floor
 from zetcd.core.etcd_snapshot import hash_kv, status_of
 from zetcd.errors import ExitCode, InvalidArgument, UnappliedWrites, ZetcdError, cause_of
@@ -252,7 +253,7 @@ def import_command(
     restore.
     """
     directory = source.parents[2] if source.match("member/snap/db") else source
-    file = store_in(directory) if directory.is_dir() else source
+    file = store_in(directory) if is_dir(directory) else source
     if etcd_wal_dir is not None and not has_log(etcd_wal_dir):
         raise InvalidArgument(f"--etcd-wal-dir {etcd_wal_dir} does not contain any etcd WAL files")
     log = etcd_wal_dir or default_wal_dir(file)
@@ -268,11 +269,11 @@ def import_command(
         moves_etcd=is_whole,
     )
     # In a container, the import already runs as the member's user, which may differ from etcd's.
-    if directory.is_dir() and not is_in_etcd_image():
+    if is_dir(directory) and not is_in_etcd_image():
         # The source may be a copy that root made, so this machine's etcd directory is the better guide.
-        local = [new.parent] if (new.parent / "member").is_dir() else []
+        local = [new.parent] if is_dir(new.parent / "member") else []
         give_to_owner_of([new, *local, file], written, _print_note)
-    if directory.is_dir():
+    if is_dir(directory):
         _print_note(
             f"etcd's files in {directory} are stale as soon as zetcd accepts a write, and etcd would serve them "
             "without a warning. To return to etcd with all writes, run zetcdutl export and restore that file with etcd"

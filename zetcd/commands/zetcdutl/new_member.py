@@ -2,7 +2,6 @@
 
 from __future__ import annotations
 
-import os
 import shlex
 import sys
 from collections.abc import Callable, Iterator
@@ -19,6 +18,7 @@ from zetcd.commands.etcd_image import is_in_etcd_image
 from zetcd.commands.flag_commands import FlagOption
 from zetcd.commands.flag_parser import REFUSED
 from zetcd.commands.recovery.options import recovery_from, recovery_options
+from zetcd.common.presence import exists, is_dir, is_symlink, lexists
 from zetcd.common.revisions import Recovery
 from zetcd.config import Config
 from zetcd.config.loading import bootstrap_config_from_table
@@ -97,13 +97,13 @@ def is_named_etcdutl() -> bool:
 
 
 def _is_link_to_etcd_dir(path: Path) -> bool:
-    return path.is_symlink() and path.readlink() == Path(path.name.removesuffix(".zetcd") + ".etcd")
+    return is_symlink(path) and path.readlink() == Path(path.name.removesuffix(".zetcd") + ".etcd")
 
 
 def etcd_data_dir(name: str) -> str | None:
     """Return etcdutl's default data directory, or None if zetcd's default already exists, for example as a volume."""
     own = Path(f"{name}.zetcd")
-    return None if os.path.lexists(own) and not _is_link_to_etcd_dir(own) else f"{name}.etcd"
+    return None if lexists(own) and not _is_link_to_etcd_dir(own) else f"{name}.etcd"
 
 
 def link_other_name(name: str) -> None:
@@ -117,13 +117,13 @@ def link_other_name(name: str) -> None:
 def replacing_link(config: Config) -> Iterator[None]:
     """Let a restore replace a dangling link from `link_other_name`. If the restore fails, the link stays."""
     path = Path(config.data_dir)
-    target = path.readlink() if _is_link_to_etcd_dir(path) and not path.exists() else None
+    target = path.readlink() if _is_link_to_etcd_dir(path) and not exists(path) else None
     if target:
         path.unlink()
     try:
         yield
     finally:
-        if target and not os.path.lexists(path):
+        if target and not lexists(path):
             path.symlink_to(target)
 
 
@@ -134,7 +134,7 @@ def member_of(options: dict[str, object]) -> Config:
     if data_dir is None:
         data_dir = f"{name}.zetcd"
         other = Path(f"{name}.etcd")
-        if other.is_dir() and any(other.iterdir()):
+        if is_dir(other) and any(other.iterdir()):
             raise DataDirMismatch(
                 f"{other} already contains data, so the zetcd etcd command would use that directory instead of "
                 f"{data_dir}; move the existing directory elsewhere, or pass another --data-dir"

@@ -25,6 +25,7 @@ import zmq
 from zmq.utils import z85
 
 from zetcd.common.keys.unreadable import advice_for
+from zetcd.common.presence import exists
 from zetcd.common.saved_text import plain_text
 
 _PUBLIC: Final = "curve-public"
@@ -105,7 +106,7 @@ def write_keys(directory: Path, name: str) -> tuple[Path, Path]:
     pair = KeyPair.new(name)
     secret, public = directory / f"{name}.key", directory / f"{name}.pub"
     for file in (secret, public):
-        if file.exists():
+        if exists(file):
             raise UnusableKeys(
                 str(file), "already exists", "use --dir to specify a different directory"
             )

@@ -11,6 +11,7 @@ from typing import Final
 
 import lmdb
 
+from zetcd.common.presence import exists, is_dir
 from zetcd.common.scalars import Revision
 from zetcd.config.tree import MAP_BYTES_MIN
 from zetcd.core.apply.tables import load_conf_state
@@ -79,7 +80,7 @@ def check_member(paths: MemberPaths, options: CheckOptions | None = None) -> Che
         OSError: a directory or file cannot be read, or there is not enough disk space for the temporary stores.
     """
     options = options or CheckOptions()
-    if not paths.wal_dir.is_dir():
+    if not is_dir(paths.wal_dir):
         raise DataDirMismatch(f"no write-ahead log found in {paths.wal_dir}")
     with ExitStack() as stack:
         stack.enter_context(lock_directories(paths))
@@ -146,7 +147,7 @@ class _Check:
         """Open the store if it exists and the member would trust it at startup."""
         directory = self.paths.store_dir
         reason = ""
-        if not (directory / TABLES_NAME).exists():
+        if not exists(directory / TABLES_NAME):
             reason = (
                 "no store found; it will be rebuilt from the checkpoint and log on the next startup"
             )

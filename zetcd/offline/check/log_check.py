@@ -8,6 +8,7 @@ from dataclasses import dataclass, field
 from pathlib import Path
 from typing import Final
 
+from zetcd.common.presence import exists
 from zetcd.common.scalars import Index, NodeID
 from zetcd.core.raft.lone_member import has_lost_applied_entries
 from zetcd.core.wal.batch import start_of
@@ -167,7 +168,7 @@ def synced_offset(scan: LogScan, header: SegmentHeader) -> int:
     wal_dir = Path(scan.directory)
     lock = wal_dir / LOCK_NAME
     # A member whose directory was overwritten discards the record when it starts (`zetcd.offline.overwritten`).
-    if not lock.exists() or is_overwritten(MemberDirectories(wal_dir.parent, wal_dir)):
+    if not exists(lock) or is_overwritten(MemberDirectories(wal_dir.parent, wal_dir)):
         return 0
     options = LogOptions(header.cluster_id, header.member_id).identified_by(lock)
     synced = options.synced_end(scan.filesystem, scan.directory)

@@ -14,6 +14,7 @@ from contextlib import ExitStack, contextmanager
 from pathlib import Path
 from typing import NamedTuple
 
+from zetcd.common.presence import exists
 from zetcd.config import Config
 from zetcd.config.loading import contains_log
 from zetcd.errors import DataDirMismatch
@@ -39,7 +40,7 @@ class MemberPaths(NamedTuple):
 
     def owned_file(self, otherwise: Path) -> Path:
         """Return the lock file, if it exists. Unlike an imported file, it belongs to the user who runs the member."""
-        return lock if (lock := self.data_dir / LOCK_NAME).exists() else otherwise
+        return lock if exists(lock := self.data_dir / LOCK_NAME) else otherwise
 
     def save_store(self) -> None:
         """Move the in-memory store left by a killed member to disk. Call this before modifying the member's files."""
@@ -51,7 +52,7 @@ class MemberPaths(NamedTuple):
     def refuse_mixed(self) -> None:
         """Raise `DataDirMismatch` if the stamp files show that the log does not belong with the other directories."""
         parts = MemberDirectories(self.data_dir, self.wal_dir)
-        if contains_log(str(self.wal_dir)) and parts.member_stamp.exists():
+        if contains_log(str(self.wal_dir)) and exists(parts.member_stamp):
             refuse_mixed_directories(parts)
 
     @classmethod
@@ -90,7 +91,7 @@ def lock_directories(paths: MemberPaths) -> Iterator[None]:
     """
     with ExitStack() as stack:
         for lock in (paths.data_dir / LOCK_NAME, paths.wal_dir / LOCK_NAME):
-            if not lock.exists():
+            if not exists(lock):
                 continue
             descriptor = os.open(lock, os.O_RDONLY | os.O_CLOEXEC)
             stack.callback(os.close, descriptor)

@@ -8,6 +8,7 @@ from pathlib import Path
 
 import msgspec
 
+from zetcd.common.presence import exists
 from zetcd.common.scalars import Index
 from zetcd.core.archive.hold import HOLD_NAME, NOTHING_ARCHIVED, Hold, decode_hold, encode_hold
 from zetcd.core.archive.memory import MEMORY_DECODER, MEMORY_NAME
@@ -77,7 +78,7 @@ def write_summary(wal_dir: Path, summary: ArchiveSummary) -> None:
 
 def update_summary(wal_dir: Path, **changes: object) -> None:
     """Update the given fields of the summary. Do nothing if the log is not being retained for an archive."""
-    if (wal_dir / HOLD_NAME).exists():
+    if exists(wal_dir / HOLD_NAME):
         write_summary(
             wal_dir, msgspec.structs.replace(read_summary(wal_dir) or ArchiveSummary(), **changes)
         )
@@ -100,7 +101,7 @@ class ArchiveHold:
             OSError: the file cannot be written.
         """
         path = self._path = wal_dir / HOLD_NAME
-        is_new = not path.exists()
+        is_new = not exists(path)
         self._descriptor = os.open(path, os.O_RDWR | os.O_CREAT | os.O_CLOEXEC, FILE_MODE)
         try:
             fcntl.flock(self._descriptor, fcntl.LOCK_EX | fcntl.LOCK_NB)

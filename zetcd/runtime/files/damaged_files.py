@@ -18,6 +18,7 @@ from typing import Final
 
 from msgspec.structs import replace
 
+from zetcd.common.presence import is_dir, matching
 from zetcd.core.wal.segment import (
     SEGMENT_HEADER_BYTES,
     decode_segment_header,
@@ -94,11 +95,12 @@ def _newer_header(files: FileSystem, directory: str) -> tuple[bytes, str] | None
 
 def set_aside_in(parent: Path) -> list[Path]:
     """Return the directories into which repairs and recoveries have moved the files of ``parent``."""
-    return [*_repairs_in(parent), *parent.glob(f"{BEFORE_RECOVERY_NAME}*")]
+    return [*repairs_in(parent), *matching(parent, f"{BEFORE_RECOVERY_NAME}*")]
 
 
-def _repairs_in(parent: Path) -> list[Path]:
-    return sorted(each for each in (parent / DAMAGED_NAME).glob("*-*") if each.is_dir())
+def repairs_in(parent: Path) -> list[Path]:
+    """Return the directories that repairs have filled in ``parent``, grouped by kind and oldest first."""
+    return list(filter(is_dir, matching(parent / DAMAGED_NAME, "*-*")))
 
 
 def prune_damaged(parent: Path, now: float) -> list[Path]:
@@ -109,7 +111,7 @@ def prune_damaged(parent: Path, now: float) -> list[Path]:
     Return the paths that were removed. ``now`` is a Unix timestamp in seconds. This function must not be called during
     a repair.
     """
-    kept = _repairs_in(parent)
+    kept = repairs_in(parent)
     parts = groupby(kept, lambda each: each.name.partition("-")[0])
     newest = [each for _, repairs in parts for each in list(repairs)[-_RETAINED_REPAIRS:]]
     removed = []

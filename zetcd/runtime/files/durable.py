@@ -16,6 +16,8 @@ from collections.abc import Callable
 from pathlib import Path
 from typing import Final, Protocol
 
+from zetcd.common.presence import exists
+
 #: The permissions for data directories and files. Only the owner has access.
 DIRECTORY_MODE: Final = 0o700
 FILE_MODE: Final = 0o600
@@ -264,7 +266,7 @@ class OSFileSystem:
 
     def make_directory(self, path: str) -> None:
         directory = Path(path)
-        missing = [each for each in (directory, *directory.parents) if not each.exists()]
+        missing = [each for each in (directory, *directory.parents) if not exists(each)]
         for each in reversed(missing):
             # At a member's first start, several actors create the same directories.
             each.mkdir(mode=DIRECTORY_MODE, exist_ok=True)

@@ -33,7 +33,7 @@ from typing import Final, NamedTuple
 import msgspec
 import structlog
 
-from zetcd.common.presence import exists, is_dir
+from zetcd.common.presence import exists, is_dir, matching
 from zetcd.config.loading import contains_log
 from zetcd.core.wal.segment import SEGMENT_HEADER_BYTES, decode_segment_header
 from zetcd.errors import DataDirMismatch, WalCorruption
@@ -152,13 +152,13 @@ def is_overwritten(parts: MemberDirectories) -> bool:
     log = _read(parts.log_stamp)
     if log is None:
         return False
-    markers = list(parts.wal_dir.glob(_NAMED_STAMPS))
+    markers = matching(parts.wal_dir, _NAMED_STAMPS)
     if any(log.id not in each.name for each in markers):
         # `zetcd recover` has moved the copy's original aside, and the copy has overwritten the successor's files.
         aside = f"{BEFORE_RECOVERY_NAME}-*"
-        for each in (*parts.data_dir.glob(f"{aside}/wal"), *parts.wal_dir.glob(aside)):
+        for each in (*matching(parts.data_dir, f"{aside}/wal"), *matching(parts.wal_dir, aside)):
             if _owner(each) == _owner(parts.wal_dir):
-                markers += each.glob(_NAMED_STAMPS)
+                markers += matching(each, _NAMED_STAMPS)
     names = (each.name.split("-") for each in markers)
     return any(
         name[1] == log.id and name[2].isdecimal() and int(name[2]) > log.number for name in names
@@ -167,7 +167,7 @@ def is_overwritten(parts: MemberDirectories) -> bool:
 
 def _owner(wal_dir: Path) -> int:
     """Return the id of the member that wrote a log's first segment, or 0 if it cannot be read."""
-    for first in sorted(wal_dir.glob("*.wal"))[:1]:
+    for first in matching(wal_dir, "*.wal")[:1]:
         with suppress(WalCorruption, OSError), first.open("rb") as file:
             return decode_segment_header(file.read(SEGMENT_HEADER_BYTES), first.name).member_id
     return 0
@@ -182,7 +182,7 @@ def _problem_without_log(parts: MemberDirectories, log: Stamp | None, member: St
         # This is the correct directory, but its segments are missing. Log recovery will report this as damage.
         return ""
     is_foreign = member is not None and (log is None or log.id != member.id)
-    if is_foreign or any(parts.member_dir.glob("snap/*.checkpoint")):
+    if is_foreign or matching(parts.member_dir, "snap/*.checkpoint"):
         left = f"{parts.member_dir} belongs to {member or 'a member that has run'}"
     elif member is None and exists(parts.store_dir / TABLES_NAME):
         left = f"{parts.store_dir} contains a store from a previous run"
@@ -234,7 +234,7 @@ def _missing_member(parts: MemberDirectories, log: Stamp | None) -> str:
             f"directory: zetcdutl import {source} --data-dir DIRECTORY. To use the data in the log, put back the "
             "member/ directory that matches the log"
         )
-    if any(parts.member_dir.glob("snap/*.checkpoint")):
+    if matching(parts.member_dir, "snap/*.checkpoint"):
         return (
             f"{parts.member_dir} contains checkpoints but no stamp file to identify them, and {still}. To use "
             "the checkpoints, move the wal and db directories aside and put back the wal directory that matches "
@@ -323,7 +323,7 @@ def _advance(parts: MemberDirectories, log: Stamp) -> None:
     _write(parts.member_stamp, stamp)
     _write(parts.log_stamp, stamp)
     for directory in (parts.member_dir, parts.wal_dir):
-        earlier, named = set(directory.glob(_NAMED_STAMPS)), _marker_path(directory, stamp)
+        earlier, named = set(matching(directory, _NAMED_STAMPS)), _marker_path(directory, stamp)
         named.touch(0o600)
         for each in earlier - {named}:
             each.unlink()

@@ -13,6 +13,7 @@ import shlex
 from pathlib import Path
 from typing import Final
 
+from zetcd.common.presence import exists
 from zetcd.config import Config
 from zetcd.config.rules import format_value
 from zetcd.config.urls import format_initial_cluster, parse_initial_cluster
@@ -43,8 +44,17 @@ def unlisted_problems(config: Config) -> list[Problem]:
     path = Path(config.data_dir, _NAME)
     own = config.initial_advertise_peer_urls
     is_listed = len(parse_initial_cluster(config.initial_cluster)) > 1
-    if not (is_listed or set(config.join) - set(own)) or not os.path.exists(path):  # noqa: PTH110 - never raises
+    if not (is_listed or set(config.join) - set(own)):
         return []
+    try:
+        if not exists(path):
+            return []
+    except PermissionError:
+        # Any user may check a configuration. A member that is denied its own directory does not start.
+        return []
+    except OSError as error:
+        why = f"cannot be read: {error.strerror}"
+        return [Problem("data-dir", format_value(config.data_dir), why, "check its path and disk")]
     words = ["--data-dir", config.data_dir]
     if Path(config.wal_dir) != Path(config.data_dir, "wal"):
         words += ["--wal-dir", config.wal_dir]

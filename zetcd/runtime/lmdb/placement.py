@@ -19,6 +19,7 @@ from typing import Final
 
 import structlog
 
+from zetcd.common.presence import exists, matching
 from zetcd.config import Config
 from zetcd.errors import DiskFailed
 from zetcd.messages.health import Shortage
@@ -60,7 +61,7 @@ def replaced_stores(directory: Path) -> list[Path]:
 
 
 def _siblings(directory: Path, infix: str) -> list[Path]:
-    return sorted(directory.parent.glob(f"{directory.name}{infix}*"))
+    return matching(directory.parent, f"{directory.name}{infix}*")
 
 
 class Placement:
@@ -122,7 +123,7 @@ class MemoryPlacement(Placement):
 
     def was_refused(self) -> bool:
         """Return whether the store left memory because a write to the tmpfs failed."""
-        return self._refused.exists()
+        return exists(self._refused)
 
     def file_bytes(self) -> int:
         """Return the size of the in-memory store's file. This is cheap enough to call after every transaction."""
@@ -227,7 +228,7 @@ class MemoryPlacement(Placement):
         """
         places = self.directories
         make_private_directory(places.memory_dir, "apply.store-location")
-        for left in places.memory_dir.glob("db.*"):
+        for left in matching(places.memory_dir, "db.*"):
             remove(left)
         self._drop_unbound()
         home = places.active_dir()

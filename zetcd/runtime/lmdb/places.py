@@ -28,7 +28,7 @@ from typing import Final, NamedTuple
 
 import msgspec
 
-from zetcd.common.presence import exists, is_dir
+from zetcd.common.presence import exists, is_dir, is_symlink, lexists
 from zetcd.config import Config
 from zetcd.errors import WalCorruption
 from zetcd.runtime.files.durable import OSFileSystem, ReadFailed
@@ -89,7 +89,7 @@ class StoreDirectories(NamedTuple):
 
     def is_in_memory(self) -> bool:
         """Return whether the store's file and marker are in memory, without accessing the disk."""
-        is_link = self.memory.is_symlink() or (self.memory / TABLES_NAME).is_symlink()
+        is_link = is_symlink(self.memory) or is_symlink(self.memory / TABLES_NAME)
         return not is_link and is_dir(self.memory)
 
     def active_dir(self) -> Path:
@@ -164,7 +164,7 @@ class StoreDirectories(NamedTuple):
 
     def link_to_disk(self) -> None:
         """Link the memory directory to the store on disk, unless the link already exists."""
-        if os.path.lexists(self.memory):
+        if lexists(self.memory):
             return
         try:
             draft = self._draft()
@@ -236,7 +236,7 @@ def active_dir_of(config: Config) -> Path:
 
 def remove(path: Path) -> None:
     """Remove a directory or a symlink to one, if it exists."""
-    if path.is_symlink():
+    if is_symlink(path):
         path.unlink()
     shutil.rmtree(path, ignore_errors=True)
 

@@ -32,6 +32,7 @@ from pathlib import Path
 from typing import Final
 from urllib.parse import quote, unquote
 
+from zetcd.common.presence import exists
 from zetcd.common.scalars import Index
 from zetcd.runtime.files.durable import File, FileSystem, OSFileSystem
 from zetcd.runtime.lmdb.file_names import TABLES_NAME
@@ -110,7 +111,7 @@ def identity(directory: Path) -> str:
 
 def make_sentinel(directory: Path) -> None:
     """Create the sentinel file that `identity` relies on, if it does not already exist."""
-    if not (directory / _SENTINEL).exists():
+    if not exists(directory / _SENTINEL):
         (directory / _SENTINEL).touch(0o600)
 
 
@@ -136,7 +137,7 @@ def memory_dir_of(directory: Path) -> Path | None:
 
 def add_sentinel(directory: Path) -> None:
     """Add the sentinel file used to detect an overwritten directory. Call this after `open_directory`."""
-    if not (directory / _SENTINEL).exists() and not is_distrusted(directory):
+    if not exists(directory / _SENTINEL) and not is_distrusted(directory):
         (directory / _SENTINEL).touch(0o600)
         _write(directory, trust_token(directory), _OS_FILES)
 

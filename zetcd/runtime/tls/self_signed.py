@@ -12,6 +12,7 @@ from typing import Final
 from cryptography import x509
 
 from zetcd.common.keys.authority import certificate_pem, key_pem, new_self_signed
+from zetcd.common.presence import is_file
 
 _YEAR_SECONDS: Final = 365 * 24 * 3600
 
@@ -30,7 +31,7 @@ def self_signed(directory: Path, hosts: Iterable[str], years: int) -> tuple[Path
         OSError: the files cannot be written.
     """
     certificate, key = directory / "cert.pem", directory / "key.pem"
-    if not _is_valid(certificate) or not key.is_file():
+    if not _is_valid(certificate) or not is_file(key):
         directory.mkdir(parents=True, exist_ok=True, mode=0o700)
         now = time.time()
         pair = new_self_signed(sorted(set(hosts)), now, now + years * _YEAR_SECONDS)

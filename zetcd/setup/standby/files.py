@@ -13,6 +13,7 @@ from typing import Final
 
 import msgspec
 
+from zetcd.common.presence import exists
 from zetcd.config import load_config
 from zetcd.config.loading import read_text
 from zetcd.errors import ExitCode
@@ -36,8 +37,8 @@ def saved_layout(host: Host) -> Layout | None:
     Raise `SetupError` if the machine was set up by some other means.
     """
     file = host.directory / _LAYOUT_FILE
-    if not file.exists():
-        if host.config_file.exists():
+    if not exists(file):
+        if exists(host.config_file):
             text = f"{host.config_file} was not created by this command and will not be overwritten; move it aside"
             raise SetupError(text, ExitCode.CONFIG)
         return None
@@ -65,7 +66,7 @@ def settings_text(settings: Table) -> str:
 
 def write_settings(host: Host, settings: Table) -> None:
     """Create ``config.toml``, or change the settings in it that differ."""
-    if not host.config_file.exists():
+    if not exists(host.config_file):
         host.write(host.config_file, settings_text(settings), FileMode.MEMBER)
     elif read_settings(host) != settings:
         text = edited_config(read_text(host.config_file), settings)

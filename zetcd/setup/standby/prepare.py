@@ -9,6 +9,7 @@ from dataclasses import replace
 from pathlib import Path
 from typing import Final, NamedTuple
 
+from zetcd.common.presence import exists
 from zetcd.config import Config, config_from_table, load_config
 from zetcd.config.loading import contains_log
 from zetcd.config.urls import HostPort, is_secure
@@ -59,7 +60,7 @@ class Preparation:
                 f"with ({earlier.port_offset})"
             )
             raise SetupError(text, ExitCode.USAGE)
-        if options.restart and not (host.is_system and host.config_file.exists()):
+        if options.restart and not (host.is_system and exists(host.config_file)):
             text = (
                 "--restart requires systemd and can be used only after you have run this command once without "
                 "the flag"
@@ -77,7 +78,7 @@ class Preparation:
     def run(self) -> None:
         """Run every step that can run now, then print what the administrator should do next."""
         host = self._host
-        if not host.config_file.exists():
+        if not exists(host.config_file):
             self._configure()
         if host.is_dry_run:
             return

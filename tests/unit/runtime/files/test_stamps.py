@@ -5,6 +5,7 @@ Each fix that the error message suggests must work.
 
 from __future__ import annotations
 
+import errno
 import itertools
 import shutil
 import subprocess
@@ -183,3 +184,11 @@ def test_one_damaged_stamp_is_written_again(tmp_path: Path, name: str, *, is_rem
         path.unlink()
     start(parts)
     assert parts.member_stamp.read_bytes() == parts.log_stamp.read_bytes()
+
+
+def test_checkpoints_that_cannot_be_listed_are_not_taken_for_none(tmp_path):
+    parts = MemberDirectories(tmp_path, tmp_path / "wal")
+    parts.member_dir.mkdir()
+    (parts.member_dir / "snap").symlink_to("snap")
+    with pytest.raises(OSError, match=rf"Errno {errno.ELOOP}\b"):
+        refuse_mixed_directories(parts)
