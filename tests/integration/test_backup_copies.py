@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import shutil
+import time
 from contextlib import ExitStack
 from pathlib import Path
 
@@ -13,6 +14,7 @@ from tests.integration.cluster import PATIENCE_SECONDS, Cluster, Node, client_of
 from tests.ports import free_ports
 from tests.unit.backup.members import keys_in
 from zetcd.client import Client
+from zetcd.config import load_config
 from zetcd.health.verdict import Severity
 from zetcd.runtime.files.archive_hold import read_summary
 
@@ -79,7 +81,7 @@ def test_a_clone_beside_its_original_is_critical_until_one_is_chosen(tmp_path, a
         assert keys_of(client).keys() == {b"early", b"prod"}
 
 
-def test_old_copies_of_all_disks_begin_one_new_line(tmp_path, archive) -> None:
+def test_old_copies_of_all_disks_begin_one_new_folder(tmp_path, archive) -> None:
     def restart(meanwhile) -> None:
         cluster.kill_all()
         for node in cluster.nodes:
@@ -105,9 +107,43 @@ def test_old_copies_of_all_disks_begin_one_new_line(tmp_path, archive) -> None:
         for node in cluster.nodes:
             archivers.enter_context(archiving(node, archive))
         wait_until(lambda: all("-" in folder_of(e) for e in cluster.nodes), "all have a new folder")
+        leader = cluster.leader()
+        wait_until(lambda: "backup-unchosen" in findings(leader), "the verdict asks for a choice")
+        choice = findings(leader)["backup-unchosen"].steps[-1].command.split()[2:]
+        # Both folders have the cluster's history id, so only the cluster can tell which is its own.
+        backup("mark", archive, "own", "--endpoints", leader.endpoint)
         archivers.close()
         assert len({folder_of(each) for each in cluster.nodes}) == 1
+        assert [each.parts[-3] for each in archive.glob("*/marks/*")] == [folder_of(leader)]
+    backup("get", archive, code=1)
+    backup(*(archive if each == "ARCHIVE" else each for each in choice))
     assert len(keys_in(archive)) == 2
+
+
+def test_a_drill_is_not_reverted_into_production(tmp_path, archive) -> None:
+    with Cluster(tmp_path / "cluster", size=1) as cluster:
+        (node,), drill = cluster.nodes, Node("node1", tmp_path / "drill", free_ports(3))
+        put(node, b"mode")
+        once(node, archive)
+        same_id = ("--name", node.name, "--initial-advertise-peer-urls", node.peer_url)
+        same_id += ("--initial-cluster", f"{node.name}={node.peer_url}")
+        same_id += ("--initial-cluster-token", load_config(node.config_path).initial_cluster_token)
+        drill.write_config()
+        backup("restore", "--from", archive, "--data-dir", drill.data_dir, *same_id)
+        with ExitStack() as stack:
+            stack.callback(lambda: drill.is_running and drill.kill())
+            drill.start_serving()
+            with Client(drill.endpoint, timeout=PATIENCE_SECONDS) as client:
+                client.put(b"mode", b"drill")
+            once(drill, archive)
+        assert folder_of(drill).startswith(f"{folder_of(node)}-")
+        revert = ("revert", archive, "mode", "--endpoints", node.endpoint, "--yes")
+        with Client(node.endpoint, timeout=PATIENCE_SECONDS) as client:
+            client.delete(b"mode")
+            backup(*revert, "--to-time", f"@{int(time.time())}")
+            assert keys_of(client) == {b"mode": b"x"}
+        refusal = backup(*revert, "--to-mark", "elsewhere", code=1)
+        assert f"--cluster: {folder_of(drill)}" in refusal
 
 
 def test_the_verdict_gives_the_error_that_has_ended_the_archiver(tmp_path, archive) -> None:

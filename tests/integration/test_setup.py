@@ -81,7 +81,7 @@ def test_the_first_recovery_file_restores_data_and_access_after_a_rotation(site)
     site.type(
         "c",
         "init --restore recovery.secret --to-revision 2",
-        f"--cluster to select one of the other archived clusters: {first:016x}",
+        f"--cluster: {first:016x}",
     )
     site.type("b", f"init --restore recovery.secret --cluster {first:x}", "already been restored")
     assert "To restore to a different point" in site.type("b", "init --restore recovery.secret")
@@ -101,20 +101,14 @@ def test_a_restored_cluster_is_the_default_even_if_its_archive_has_only_a_base_b
     restored = f"{read_secret(site.directory / 'b/join.secret').cluster_id:016x}"
     for segment in site.directory.glob(f"archive/{restored}/log/*"):
         segment.unlink()
-    manifests = {
-        each: each.read_bytes() for each in site.directory.glob(f"archive/{restored}/base/*.json")
-    }
-    for each in manifests:
-        each.unlink()
-    site.type("c", "init --restore recovery.secret", "select one with --cluster")
-    for each, content in manifests.items():
-        each.write_bytes(content)
+    # The choice needs no times.
+    for manifest in site.directory.glob(f"archive/{restored}/base/*.json"):
+        manifest.unlink()
     assert f"of cluster {restored}" in site.type("c", "init --restore recovery.secret")
-    # Without any time, the archive cannot tell which cluster is the later one.
-    for pattern in ("archive/*/log/*", "archive/*/base/*.json"):
-        for each in site.directory.glob(pattern):
-            each.unlink()
-    site.type("d", "init --restore recovery.secret", "select one with --cluster")
+    # 0.13.0 recorded none.
+    for choice in site.directory.glob("archive/*/lines/*"):
+        choice.unlink()
+    site.type("d", "init --restore recovery.secret", f"--cluster {restored}")
 
 
 def test_a_learner_is_promoted_although_the_cluster_was_away_for_a_while(site, capsys):

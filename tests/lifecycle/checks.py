@@ -122,7 +122,7 @@ def _truth(world: World, member: Member) -> dict[str, object]:
 
 
 def archived(world: World, revision: int) -> Contents:
-    """Return the keys at ``revision`` in the archive's most recent history."""
+    """Return the keys at ``revision`` in the archiver's folder."""
     words = ["backup", "get", world.archive, PREFIX.decode(), "--prefix", "--json"]
     shown = world.run("zetcd", *words, *world.archive_flags(), "--to-revision", revision)
     return {

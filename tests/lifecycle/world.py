@@ -181,14 +181,8 @@ key-file = "{self.certificate.key}"
             self._archiver = MemberProcess(command, log, environment=environment)
 
     def archive_flags(self) -> tuple[str | Path, ...]:
-        """Return the flags that make a command read the archive's most recent history.
-
-        If a clock is wrong, an older history can appear to be the most recently modified one. In that case, commands
-        require an explicit cluster name.
-        """
+        """Return the flags that make a command read the folder that the archiver began last."""
         flags = ("--identity", self.archive_key)
-        if self.site is None or self.site.clock is None:
-            return flags
         log = whole_lines(self.directory / "archiver.log").splitlines()
         folders = [json.loads(line)["folder"] for line in log if '"event": "archiving"' in line]
         return (*flags, "--cluster", exact_name_of(folders[-1])) if folders else flags

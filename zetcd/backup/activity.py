@@ -7,7 +7,7 @@ so a folder that cannot be read is skipped. Only the end of each log is listed, 
 from __future__ import annotations
 
 import time
-from collections.abc import Iterable, Iterator
+from collections.abc import Iterable, Iterator, Sequence
 from contextlib import suppress
 from itertools import islice
 from typing import Final, NamedTuple
@@ -79,17 +79,21 @@ def find_rivalry(store: ObjectStore, now: float) -> Rivalry | None:
     return max(found, key=lambda each: each.gained_ms, default=None)
 
 
+def clusters_of_init(store: ObjectStore, folders: Sequence[StoredArchive]) -> list[StoredArchive]:
+    """Return the folders of a cluster from ``zetcd init`` and of its restores, whose keys are in the archive."""
+    keys = store.list_objects(KEYS_FOLDER) if len(folders) > 1 else []
+    return [e for e in folders if any(f"-{e.cluster_id:016x}-" in key.name for key in keys)]
+
+
 def _beginnings(store: ObjectStore) -> dict[StoredArchive, int]:
     """Return when each folder was begun or last chosen. Clusters without keys in the archive are unrelated."""
-    folders = list(filter(None, map(parse_folder, store.folders())))
-    keys = store.list_objects(KEYS_FOLDER) if len(folders) > 1 else []
-    began = {}
-    for cluster_id, suffix in folders:
-        if any(f"-{cluster_id:016x}-" in each.name for each in keys):
-            folder = StoredArchive(store, cluster_id, history=suffix)
-            if record := folder.records.history():
-                began[folder] = max(record.began_ms, folder.lineage().rank)
-    return began
+    names = filter(None, map(parse_folder, store.folders()))
+    folders = [StoredArchive(store, cluster_id, history=suffix) for cluster_id, suffix in names]
+    return {
+        each: max(record.began_ms, each.lineage().rank)
+        for each in clusters_of_init(store, folders)
+        if (record := each.records.history())
+    }
 
 
 def _timestamps(store: ObjectStore, folder: StoredArchive) -> Iterator[Timestamp]:

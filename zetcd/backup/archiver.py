@@ -19,6 +19,7 @@ import structlog
 from msgspec.structs import replace
 
 from zetcd.backup.base_schedule import BaseSchedule
+from zetcd.backup.choice import take_over
 from zetcd.backup.continuity import (
     ArchiveAhead,
     HistoryDiverged,
@@ -421,6 +422,12 @@ class Archiver:
         self._report(folder=self.archive.name, is_disputed=disputed)
         self._report_denial()
         return found
+
+    def take_over(self) -> None:
+        """Choose this folder if a recovery has asked for that. Any thread may call this."""
+        # The request may be for the history that has just replaced this archiver's.
+        if not self._is_extra and history_of(self.paths.wal_dir) == self._history:
+            take_over(self.archive, self.paths.wal_dir)
 
     def _report_denial(self) -> None:
         if self.archive.denial and not self._has_reported_denial:

@@ -1,25 +1,38 @@
-"""Lists the archives in an object store and resolves ``--cluster`` to one of them.
+"""Lists the folders of an archive, and opens the one that a command asks for.
 
-The cluster id is derived from the URLs and the cluster token, so a restored cluster can have the same id as an earlier
-one. Each history has its own folder, as does each cluster started from cloned disks. A bare cluster id selects the
-current folder (see `zetcd.core.archive.lines`).
+``--cluster`` narrows the candidates to one folder or to those of one cluster id, and a running cluster narrows them to
+its own. `zetcd.core.archive.choice` decides among the rest.
 """
 
 from __future__ import annotations
 
-from collections.abc import Callable, Sequence
-from contextlib import suppress
-from typing import NamedTuple
+from collections.abc import Callable, Iterator, Sequence
+from contextlib import contextmanager, suppress
+from typing import Final, NamedTuple
 
-from zetcd.backup.lines import LastChange, has_forked, last_change
+from zetcd.backup.choice import read_folder
 from zetcd.backup.listing import list_ranges, ranges_text
 from zetcd.backup.repository import ArchiveKeys, StoredArchive
 from zetcd.backup.stores.object_store import ObjectStore
 from zetcd.client import Client
 from zetcd.common.scalars import Revision
-from zetcd.core.archive.lines import is_disputed
+from zetcd.core.archive.choice import (
+    Decision,
+    Folder,
+    FolderFacts,
+    FolderReport,
+    Reason,
+    default_folder,
+)
 from zetcd.core.archive.object_names import exact_name_of, parse_folder
+from zetcd.core.archive.times import time_text
 from zetcd.errors import NotArchived, ZetcdError
+
+_OBSTACLES: Final = {
+    Reason.EMPTY: "none has anything to restore yet",
+    Reason.UNCHOSEN: "none of them has been chosen",
+    Reason.OVERTAKEN: "another one has been in use since {chosen} was chosen",
+}
 
 
 class NamedArchive(NamedTuple):
@@ -51,130 +64,98 @@ def _histories(archives: list[StoredArchive]) -> list[NamedArchive]:
     ]
 
 
-def select_archives(there: list[NamedArchive], url: str, cluster: str) -> list[NamedArchive]:
-    """Return the archives that match ``cluster``.
-
-    ``cluster`` is either the name of a single history, or a cluster id, which matches all of that cluster's histories.
-    An empty string matches every archive.
-
-    Raises:
-        NotArchived: no archive matches.
-    """
-    if not there:
-        raise NotArchived(f"no archive found at {url}: use zetcd backup run to create one")
+def matching(there: Sequence[NamedArchive], cluster: str) -> list[NamedArchive]:
+    """Return the folder whose full name is ``cluster``, or all folders of that cluster id, or all if it is empty."""
     wanted = cluster.lower().lstrip("0")
-    found = [
+    return [
         each
         for each in there
         if not cluster
         or wanted in (exact_name(each.archive).lstrip("0"), f"{each.archive.cluster_id:x}")
     ]
-    if not found:
+
+
+def select_archives(there: list[NamedArchive], url: str, cluster: str) -> list[NamedArchive]:
+    """Like `matching`, but raise `NotArchived` if nothing matches."""
+    if not there:
+        raise NotArchived(f"no archive found at {url}: use zetcd backup run to create one")
+    if not (found := matching(there, cluster)):
         raise NotArchived(
-            f"{url} contains no archive for cluster {cluster}. Available archives:{_overview(there)}"
+            f"{url} contains no folder for cluster {cluster}. Select one of these:{_overview(there)}"
         )
     return found
 
 
-def newest_history(
-    found: list[NamedArchive], url: str, note: Callable[[str], None]
+def decide(found: Sequence[NamedArchive]) -> Decision:
+    """Return the default among the given folders."""
+    return default_folder(read_folder(each.archive) for each in found)
+
+
+def open_default(
+    found: Sequence[NamedArchive], url: str, note: Callable[[str], None], command: str = ""
 ) -> StoredArchive:
-    """Return a cluster's newest archive.
-
-    ``note`` is called with informational messages about the selected archive and any older ones.
+    """Return the default among the given folders, and tell ``note`` if there were others.
 
     Raises:
-        NotArchived: there are multiple clusters, or the choice of history is ambiguous.
+        NotArchived: there is no default. The message repeats ``command`` for each folder.
     """
-    *older, newest = found
-    if any(each.archive.cluster_id != newest.archive.cluster_id for each in older):
-        raise NotArchived(
-            f"{url} contains archives for multiple clusters: select one with --cluster{_overview(found)}"
-        )
-    if older:
-        _check_undisputed(found, url)
-        *ends, end = last_changes(found).values()
-        line = newest.archive.lineage()
-        since_ms = max(end.wall_ms, line.rank if line.is_chosen else 0)
-        if end.exists and any(each.may_follow(since_ms) for each in ends):
+    archive = found[0].archive
+    if len(found) > 1:
+        reason, default, chosen = decide(found)
+        if not default:
             raise NotArchived(
-                f"{url} contains multiple histories for this cluster, and the newest history may not be the most "
-                f"recently updated: select one with --cluster{_overview(found)}"
+                f"{url} has several folders, and {_OBSTACLES[reason].format(chosen=chosen)}. A restore, a drill, an "
+                "old disk image and a start without data each begin a folder, so the latest may be the wrong one. "
+                f"Select one with --cluster:{_overview(found, command)}"
             )
-        which = "chosen" if line.is_chosen else "newest"
-        note(
-            f"using the {which} history, {newest.name}; use --cluster to select another:{_overview(found)}"
-        )
-    newest.archive.note = note
-    return newest.archive
+        why = "was chosen" if reason is Reason.CHOSEN else "is the only one with data"
+        note(f"using the folder {default}, which {why}; --cluster selects another")
+        archive = matching(found, default)[0].archive
+    archive.note = note
+    return archive
 
 
-def last_changes(there: Sequence[NamedArchive]) -> dict[StoredArchive, LastChange]:
-    """Return each folder's last change. A change is no longer uncertain if another folder was chosen later."""
-    lines = {each.archive: each.archive.lineage() for each in there}
-    changes = {}
-    for folder in lines:
-        change = last_change(folder)
-        choices = (
-            line.rank for each, line in lines.items() if line.is_chosen and each is not folder
-        )
-        is_settled = any(rank >= change.wall_ms for rank in choices)
-        changes[folder] = change._replace(is_uncertain=False) if is_settled else change
-    return changes
-
-
-def standing_choice(there: Sequence[NamedArchive]) -> StoredArchive | None:
-    """Return the folder of ``zetcd backup choose``, unless another has been chosen or has changed since."""
-    lines = {each.archive: each.archive.lineage() for each in there}
-    chosen = max(lines, key=lines.__getitem__, default=None)
-    if chosen is None or not lines[chosen].is_chosen:
-        return None
-    ends = (last_change(each).wall_ms for each in lines if each is not chosen)
-    is_overtaken = any(each > lines[chosen].rank for each in ends)
-    return None if is_overtaken else chosen
-
-
-def _check_undisputed(found: list[NamedArchive], url: str) -> None:
-    if is_disputed(found[0].archive.lineages()):
+@contextmanager
+def naming_other_folders(archive: StoredArchive) -> Iterator[None]:
+    """If a point is not in ``archive``, add the folders that might contain it to the `NotArchived` error."""
+    try:
+        yield
+    except NotArchived as error:
+        others = []
+        with suppress(OSError, ZetcdError):
+            there = archives_in(archive.store)
+            others = [exact_name(e.archive) for e in there if e.archive.name != archive.name]
+        if not others:
+            raise
         raise NotArchived(
-            f"{url} has been used by two clones of the cluster at the same time: select one with --cluster, or "
-            f"resolve the conflict with zetcd backup choose{_overview(found)}"
-        )
+            f"{error.detail}\nOnly the folder {exact_name(archive)} was searched. Select another with --cluster: "
+            f"{', '.join(others)}"
+        ) from None
 
 
-def reject_empty_start(found: list[NamedArchive], url: str) -> None:
-    """Do not default to a history that may have been started by accident, for example after all disks were lost.
-
-    Raises:
-        NotArchived: there are multiple histories, and the newest one started from an empty store.
-    """
-    *older, newest = found
-    record = newest.archive.records.history()
-    if (
-        older
-        and record is not None
-        and record.began_empty
-        and not newest.archive.lineage().is_chosen
-    ):
-        raise NotArchived(
-            f"{url} contains multiple histories for this cluster, and the newest one started from an empty "
-            f"store: select one with --cluster{_overview(found)}"
-        )
+def report_of(there: Sequence[NamedArchive], cluster: str) -> FolderReport:
+    """Describe every folder that has data, and the default among those that ``cluster`` selects."""
+    folders = {each: read_folder(each.archive) for each in there}
+    reason, default, chosen = default_folder(folders[each] for each in matching(there, cluster))
+    filled = sorted(
+        (e for e in there if folders[e].last_entry), key=lambda e: folders[e].changed_ms
+    )
+    facts = tuple(_facts_of(each.archive, folders[each]) for each in filled)
+    return FolderReport(default=default, reason=reason, chosen=chosen, omitted=0, folders=facts)
 
 
-def reject_unchosen_fork(found: list[NamedArchive], url: str) -> None:
-    """Do not default to a history that old copies of the disks have started, because it lacks archived entries.
-
-    Raises:
-        NotArchived: there are multiple histories, and the newest one is a fork that nobody has chosen.
-    """
-    line = found[-1].archive.lineage()
-    if len(found) > 1 and line.fork_index and not line.is_chosen:
-        raise NotArchived(
-            f"the newest history in {url}, {found[-1].name}, was started from another copy of the cluster's disks, "
-            "such as old images, and lacks the writes made after that copy was taken. Histories cannot be merged, "
-            f"so run the command again with one of these options:{_overview(found, '--cluster ')}"
-        )
+def _facts_of(archive: StoredArchive, folder: Folder) -> FolderFacts:
+    listing = list_ranges(archive)
+    ends = (each for each in listing.restorable if each.last_entry == folder.last_entry)
+    return FolderFacts(
+        name=folder.name,
+        cluster_id=listing.cluster_id,
+        history_id=listing.history_id,
+        last_entry=folder.last_entry,
+        last_revision=next((each.last_revision for each in ends), 0),
+        began_time=listing.began_time,
+        last_time=time_text(folder.changed_ms + 999) if folder.changed_ms else "",
+    )
 
 
 def highest_revision(
@@ -202,35 +183,35 @@ def highest_revision(
 def archive_of(
     client: Client, store: ObjectStore, url: str, keys: ArchiveKeys | None
 ) -> StoredArchive:
-    """Return the archive for the running cluster's current history.
+    """Return the running cluster's folder.
 
     Raises:
-        NotArchived: the cluster's current history has not been archived.
+        NotArchived: the cluster has no folder, or it is unknown which of several is its own.
     """
-    history = client.health().history
+    verdict = client.health()
     client.status()
     found = select_archives(archives_in(store, keys), url, f"{client.cluster_id:x}")
-    if not history and len(found) > 1:
+    histories = {each: each.archive.lineage().history for each in found}
+    own = [each for each in found if verdict.history in ("", histories[each])]
+    own = own or [each for each in found if not histories[each]]
+    if not own:
         raise NotArchived(
-            f"{url} contains multiple histories for this cluster, and the cluster does not report which one it "
-            f"is using: select one with --cluster{_overview(found)}"
+            f"{url} has no folder for the running cluster, only for others with its id: check that its archiver "
+            f"(zetcd backup run) is running, or select another folder with --cluster:{_overview(found)}"
         )
-    if has_forked(found[0].archive.lineages(), history):
-        _check_undisputed(found, url)
-    for _, archive in reversed(found):
-        record = archive.records.history()
-        if not history or record is None or record.history_id == history:
-            return archive
-    raise NotArchived(
-        f"the running cluster was restored, but {url} only contains histories from before that restore: check "
-        "that the archiver (zetcd backup run) is running for the restored cluster. Available "
-        f"archives:{_overview(found)}"
-    )
+    # Copies of a disk share their history id, so only the cluster's archivers can tell these folders apart.
+    own = matching(own, verdict.archive_folder) or own
+    if len(own) > 1:
+        raise NotArchived(
+            f"{url} has several folders that may be the running cluster's, and the cluster does not report which "
+            f"one it uses. Select one with --cluster:{_overview(own)}"
+        )
+    return own[0].archive
 
 
-def _overview(found: list[NamedArchive], prefix: str = "") -> str:
-    """Return a one-line summary of each archive, sorted by when it was last updated."""
-    rows = [(list_ranges(each.archive), each.name) for each in found]
+def _overview(found: Sequence[NamedArchive], command: str = "") -> str:
+    """Return what each folder holds and how to select it, beginning with the least recently changed."""
+    rows = [(list_ranges(each.archive), exact_name(each.archive)) for each in found]
     rows.sort(key=lambda row: max((each.last_time for each in row[0].restorable), default=""))
-    lines = "".join(f"\n  {prefix}{name}  {ranges_text(contents)}" for contents, name in rows)
-    return lines + ", most recently updated" * (len(found) > 1)
+    start = f"{command} --cluster".lstrip()
+    return "".join(f"\n  {start} {name}  # {ranges_text(listing)}" for listing, name in rows)

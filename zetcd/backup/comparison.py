@@ -9,10 +9,11 @@ from collections.abc import Callable, Iterator, Sequence
 from contextlib import suppress
 from pathlib import Path
 
-from zetcd.backup.catalog import NamedArchive, exact_name, standing_choice
+from zetcd.backup.catalog import NamedArchive, decide, exact_name, matching
 from zetcd.backup.continuity import ArchiveAhead, HistoryDiverged, LogInfo, compare
 from zetcd.backup.listing import list_ranges
 from zetcd.backup.repository import StoredArchive
+from zetcd.core.archive.choice import Reason
 from zetcd.errors import ZetcdError, cause_of
 from zetcd.offline.candidates import Candidate, Candidates
 from zetcd.offline.plan import ArchiveEnd, Kinship, end_of
@@ -48,9 +49,10 @@ def archive_ends(
 
 def _is_chosen(folders: Sequence[NamedArchive], found: Candidates) -> bool:
     """Return whether an administrator has gone back to the members' history."""
-    chosen = standing_choice(folders)
-    record = chosen.records.history() if chosen else None
-    return record is not None and record.history_id == found.history
+    reason, default, _ = decide(folders)
+    if reason is not Reason.CHOSEN:
+        return False
+    return matching(folders, default)[0].archive.lineage().history == found.history != ""
 
 
 def _kinship(archive: StoredArchive, found: Candidates, local: Candidate | None) -> Kinship:

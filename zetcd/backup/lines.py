@@ -1,17 +1,14 @@
 """Chooses the archive folder for a log whose disk may have been cloned.
 
 A cloned disk looks identical to the original, so the archiver compares log entries to tell them apart. If a folder
-contains entries that this cluster has not committed, the archiver switches to a new folder. `zetcd.core.archive.lines`
+contains entries that this cluster has not committed, the archiver switches to a new folder. `zetcd.core.archive.choice`
 then decides which folder to restore from.
 """
 
 from __future__ import annotations
 
 import time
-from collections.abc import Iterable
-from contextlib import suppress
 from enum import Enum, auto
-from typing import NamedTuple
 
 import structlog
 
@@ -20,7 +17,6 @@ from zetcd.backup.repository import StoredArchive
 from zetcd.core.archive.cover import restore_chains
 from zetcd.core.archive.lines import (
     Lineage,
-    chosen_name,
     dispute_name,
     is_disputed,
     next_rank,
@@ -134,49 +130,3 @@ def dispute_if_not_current(folder: StoredArchive) -> bool:
     if not is_disputed(lines):
         folder.put_claim(dispute_name(lines[-1]))
     return True
-
-
-class LastChange(NamedTuple):
-    """When a folder was last changed."""
-
-    #: The latest time that can be read, as Unix time in milliseconds, or 0 if there is none.
-    wall_ms: int
-    #: Whether a later change has lost its time, because its segment is damaged or its manifest is missing.
-    is_uncertain: bool
-
-    @property
-    def exists(self) -> bool:
-        """Whether the folder holds any change."""
-        return self.is_uncertain or self.wall_ms > 0
-
-    def may_follow(self, wall_ms: int) -> bool:
-        """Return whether this change could be later than the given time."""
-        return self.is_uncertain or self.wall_ms > wall_ms
-
-
-def last_change(folder: StoredArchive) -> LastChange:
-    """Find a folder's latest change. It may be only in a base backup, if the segments are missing or end before it."""
-    contents = folder.recent_contents()
-    log_end = contents.newest.last if contents.newest else 0
-    log_ms = folder.time_of(log_end, contents)
-    base_end = contents.bases[-1].index if contents.bases else 0
-    if log_ms and base_end <= log_end:
-        return LastChange(log_ms, is_uncertain=False)
-    # Uploading the same state again is not a change.
-    copies = folder.records.manifests(each for each in contents.bases if each.index == base_end)
-    base_ms = min((each.state_ms for each in copies.values()), default=0)
-    is_uncertain = log_end > base_end or bool(contents.bases and not base_ms)
-    return LastChange(max(log_ms, base_ms), is_uncertain)
-
-
-def choose(folder: StoredArchive, folders: Iterable[StoredArchive]) -> None:
-    """Make a folder the current one among all ``folders`` of an archive, resolving any dispute between clones."""
-    # A restore does not trust the choice if another folder was modified or chosen later. The other folders' timestamps
-    # may be ahead of our clock, so take them into account.
-    lines, ends = folder.lineages(), [time.time_ns() // 1_000_000]
-    for other in (each for each in folders if each.name != folder.name):
-        # The credentials may cover only one cluster's folders.
-        with suppress(PermissionError):
-            lines = [*lines, other.lineage()]
-            ends.append(last_change(other).wall_ms)
-    folder.put_claim(chosen_name(next_rank(lines, max(ends))))

@@ -10,6 +10,7 @@ from __future__ import annotations
 import time
 from collections.abc import Callable
 from concurrent.futures import Future, ThreadPoolExecutor, wait
+from contextlib import suppress
 from pathlib import Path
 from threading import Event
 from typing import Final
@@ -17,9 +18,10 @@ from typing import Final
 import structlog
 from msgspec.structs import replace
 
-from zetcd.backup.activity import find_rivalry
+from zetcd.backup.activity import clusters_of_init, find_rivalry
 from zetcd.backup.archiver import Archiver, LogReplaced
 from zetcd.backup.base_schedule import with_jitter
+from zetcd.backup.choice import folders_beside, needs_choice
 from zetcd.backup.prove import prove_with_checkpoint
 from zetcd.backup.prune import prune
 from zetcd.backup.survey import Survey, survey
@@ -164,7 +166,7 @@ class ArchiveMaintenance:
         is_pruning = self._running is not None and self._running[0] == _PRUNE
         if self._listing is None and now >= self._list_at and not is_pruning:
             self._list_at = now + _LISTING_SECONDS
-            self._listing = self._threads.submit(survey, archiver.archive, archiver.index)
+            self._listing = self._threads.submit(self._survey, archiver, archiver.index)
         if self._listing and wait([self._listing], None if waits else _LISTING_WAIT_SECONDS).done:
             try:
                 self._check_archive(archiver, self._listing)
@@ -173,6 +175,18 @@ class ArchiveMaintenance:
             # The C library retains the buffers that uploads and merges have freed, so the process would slowly grow.
             trim_heap()
         return self._listing is None
+
+    def _survey(self, archiver: Archiver, archived: Index) -> Survey:
+        """List the archiver's folder, and find out whether a restore would default to it. This runs in a thread."""
+        archive = archiver.archive
+        archiver.take_over()
+        found, folders = survey(archive, archived), folders_beside(archive)
+        # Unrelated clusters may share an archive, and their restores name a cluster id anyway.
+        related = {each for each in folders if each.cluster_id == archive.cluster_id}
+        if self._why_unrestorable:
+            with suppress(PermissionError):
+                related.update(clusters_of_init(archive.store, folders))
+        return found._replace(needs_choice=needs_choice(archive, related))
 
     def _check_archive(self, archiver: Archiver, listing: Future[Survey]) -> None:
         try:
@@ -186,7 +200,10 @@ class ArchiveMaintenance:
             return
         self._failures.pop(_LISTING, None)
         self._summary = replace(
-            found.summary, gaps=found.summary.gaps + archiver.losses, unrestorable=unrestorable
+            found.summary,
+            gaps=found.summary.gaps + archiver.losses,
+            unrestorable=unrestorable,
+            needs_choice=listing.result().needs_choice,
         )
         self._is_small = found.pieces <= _SMALL_SEGMENTS_MAX
         # A task that ended during the listing has asked for another one.

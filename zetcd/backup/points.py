@@ -44,24 +44,30 @@ class RestoreTarget:
 
 
 class Shortfall(NamedTuple):
-    """Why the last restorable point is not the latest state that was asked for."""
+    """Why the last restorable point is not the latest state, or the time, that was asked for."""
 
     #: The revision at that point, or 0 if only a replay can tell.
     revision: Revision
-    #: How far the archive goes beyond the gap.
-    end: str
+    #: What lies beyond the gap, as the end of a sentence.
+    beyond: str
     #: The command that asked, if it is known.
     command: str
+    #: What is wrong with the next segment, or "" if it is missing.
+    damage: str = ""
 
     def refuse(self, replayed: Revision = 0) -> None:
-        """Raise `NotArchived` with the way to accept the loss, as soon as the revision is known."""
-        if revision := replayed or self.revision:
-            option = f"--to-revision {revision}"
-            command = f"\n  {self.command} {option}" if self.command else ""
-            raise NotArchived(
-                f"a segment is missing, so a restore ends at revision {revision}, but the archive continues to "
-                f"{self.end}. To accept the loss of the later changes, try again with {option}{command}"
-            )
+        """Raise `NotArchived` or `CorruptArchive` with the way to accept the loss, as soon as the revision is known."""
+        if not (revision := replayed or self.revision):
+            return
+        option = f"--to-revision {revision}"
+        text = (
+            f"so a restore ends at revision {revision}, but {self.beyond}. To accept the loss of the later changes, "
+            f"try again with {option}"
+        )
+        if self.damage:
+            raise CorruptArchive(f"{self.damage}, {text}")
+        command = f"\n  {self.command} {option}" if self.command else ""
+        raise NotArchived(f"a segment is missing, {text}{command}")
 
 
 @dataclass(frozen=True, slots=True)
@@ -97,7 +103,7 @@ def find(
     if target.revision is not None:
         return _at_revision(archive, contents, target.revision, target.index)
     if target.wall_ms is not None:
-        return _at_time(archive, contents, target.wall_ms)
+        return _at_time(archive, contents, target.wall_ms, target.command)
     if target.index:
         if (found := chain_to(contents, target.index)) is None:
             there = ", ".join(f"{each.first} to {each.last}" for each in spans(contents))
@@ -111,13 +117,22 @@ def find(
     newest = contents.newest
     if newest is None or not is_broken(contents):
         return RestorePoint(route, route.last)
-    revision = 0
+    beyond = f"the archive continues to {_end_of(archive, newest)}"
+    return _last_good(archive, route, route.last, Shortfall(0, beyond, target.command))
+
+
+def _last_good(
+    archive: StoredArchive, route: RestoreChain, index: Index, shortfall: Shortfall
+) -> RestorePoint:
+    """Return the point before a missing or damaged segment, which can be listed but not restored."""
     with suppress(CorruptArchive):
-        known = newest_known(archive, route)
-        revision = known.revision if known.index == route.last else 0
-    note = "a segment is missing from the archive, so the last state before the gap is used"
-    shortfall = Shortfall(revision, _end_of(archive, newest), target.command)
-    return RestorePoint(route, route.last, note=note, shortfall=shortfall)
+        known = newest_known(
+            archive, route._replace(segments=[e for e in route.segments if e.first <= index])
+        )
+        shortfall = shortfall._replace(revision=known.revision if known.index == index else 0)
+    state = "damaged in" if shortfall.damage else "missing from"
+    note = f"a segment is {state} the archive, so the last state before the gap is used"
+    return RestorePoint(route, index, note=note, shortfall=shortfall)
 
 
 def newest_known(archive: StoredArchive, route: RestoreChain) -> Timestamp:
@@ -186,26 +201,37 @@ def _without_later_bases(
     return contents._replace(bases=contents.bases[:end])
 
 
-def _at_time(archive: StoredArchive, contents: Contents, wall_ms: int) -> RestorePoint:
+def _at_time(
+    archive: StoredArchive, contents: Contents, wall_ms: int, command: str
+) -> RestorePoint:
     later: Timestamp | None = None
     damage: CorruptArchive | None = None
+    shortfall = Shortfall(
+        0, f"later changes may have been made before {time_text(wall_ms)}", command
+    )
     for timestamp in _timestamps_backwards(archive, contents.segments, wall_ms):
         if isinstance(timestamp, CorruptArchive):
             damage = timestamp
         elif timestamp.wall_ms > wall_ms:
             later, damage = timestamp, None
         elif (route := chain_to(contents, timestamp.index)) is not None:
-            note = _note(route, timestamp, later, wall_ms)
-            if damage is not None:
-                note = f"changes after {time_text(timestamp.wall_ms)} may be missing. {damage}"
-            return RestorePoint(route, timestamp.index, note=note)
-        elif any(each.first < each.last < timestamp.index for each in spans(contents)):
-            raise NotArchived(f"the time {time_text(wall_ms)} falls within a gap in the archive")
+            is_cut = damage is not None or (later is not None and later.index > route.last)
+            # `list` and `log` round a change's time up to the second, and that time must select the change.
+            if not is_cut or wall_ms <= timestamp.wall_ms + 999:
+                return RestorePoint(route, timestamp.index, note=_note(timestamp, later, wall_ms))
+            if _bases_until(archive, contents, wall_ms, after=route.last):
+                return _at_base(archive, contents, wall_ms, later, shortfall)
+            shortfall = shortfall._replace(damage=damage.detail if damage else "")
+            return _last_good(archive, route, timestamp.index, shortfall)
+        elif ends := [e.last for e in spans(contents) if e.first < e.last < timestamp.index]:
+            route = chain_to(contents, ends[-1])
+            assert route is not None, "the end of a restorable range must be restorable"
+            return _last_good(archive, route, ends[-1], shortfall)
         else:
             break
     if damage is not None:
         raise damage
-    return _at_base(archive, contents, wall_ms, later)
+    return _at_base(archive, contents, wall_ms, later, shortfall)
 
 
 def _timestamps_backwards(
@@ -231,13 +257,24 @@ def _timestamps_backwards(
             yield error
 
 
+def _bases_until(
+    archive: StoredArchive, contents: Contents, wall_ms: int, after: Index = -1
+) -> list[BaseName]:
+    """Return the base backups beyond the entry ``after`` that contain no change made after the given time."""
+    manifests = archive.records.manifests(each for each in contents.bases if each.index > after)
+    return [base for base, each in manifests.items() if each.state_ms <= wall_ms]
+
+
 def _at_base(
-    archive: StoredArchive, contents: Contents, wall_ms: int, later: Timestamp | None
+    archive: StoredArchive,
+    contents: Contents,
+    wall_ms: int,
+    later: Timestamp | None,
+    shortfall: Shortfall,
 ) -> RestorePoint:
-    """Return the newest base backup before the given time, for use when the segments have been pruned."""
+    """Return the newest base backup before the given time, for use when no segment covers it."""
     manifests = archive.records.manifests(contents.bases)
-    older = [base for base, each in manifests.items() if each.state_ms <= wall_ms]
-    if not older:
+    if not (older := _bases_until(archive, contents, wall_ms)):
         begins = [each.state_ms for each in manifests.values()] + ([later.wall_ms] if later else [])
         if not begins:
             raise NotArchived("the archive has no timestamps: use --to-revision")
@@ -247,22 +284,30 @@ def _at_base(
     base = older[-1]
     manifest, route = manifests[base], chain_to(contents, base.index)
     assert route is not None, "the archive must be restorable to the index of a base backup"
+    # Pruning removes segments only from the start of the log, and keeps those after the newest base backup.
+    is_missing = (
+        any(each.last <= base.index for each in contents.segments) or base == contents.bases[-1]
+    )
+    is_cut = (
+        is_missing and not route.segments and any(e.last > base.index for e in contents.segments)
+    )
+    if is_cut and wall_ms > manifest.state_ms + 999:
+        return _last_good(archive, route, base.index, shortfall)
     note = (
         "only base backups are retained for that period: using the base backup from "
         f"{time_text(manifest.state_ms)}, which does not include later changes"
     )
     if later is not None and route.segments and manifest.time_ms:
-        note = _note(route, Timestamp(0, manifest.time_ms, base.index), later, wall_ms)
+        note = _note(Timestamp(0, manifest.time_ms, base.index), later, wall_ms)
     return RestorePoint(route, base.index, note=note)
 
 
-def _note(route: RestoreChain, timestamp: Timestamp, later: Timestamp | None, wall_ms: int) -> str:
+def _note(timestamp: Timestamp, later: Timestamp | None, wall_ms: int) -> str:
     """Return a note explaining what may be missing when restoring to a time between two timestamps."""
-    seen = time_text(timestamp.wall_ms)
     if later is None:
-        return f"the most recent change in the archive was recorded at {seen}"
-    if later.index > route.last:
-        return f"the archive has a gap after {seen}, so the last state before the gap is used"
+        return (
+            f"the most recent change in the archive was recorded at {time_text(timestamp.wall_ms)}"
+        )
     exact_ms = later.since_ms or timestamp.wall_ms
     if wall_ms - exact_ms <= _POLL_GAP_MS_MAX:
         return ""

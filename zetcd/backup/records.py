@@ -1,4 +1,4 @@
-"""Reads and writes an archive's JSON metadata files: the history record, manifests and key periods."""
+"""Reads and writes an archive's JSON metadata files: the history record, choices, manifests and key periods."""
 
 from __future__ import annotations
 
@@ -11,6 +11,7 @@ from zetcd.backup.stores.object_store import ObjectStore
 from zetcd.core.archive.manifests import (
     FILE_BYTES_MAX,
     HISTORY_NAME,
+    ChoiceRecord,
     HistoryRecord,
     KeyPeriod,
     Manifest,
@@ -89,6 +90,17 @@ class Records:
                 f"the object store accepted {HISTORY_NAME}, but the file cannot be read back"
             )
         return found.history_id == record.history_id
+
+    def choice(self, name: str) -> ChoiceRecord | None:
+        """Return a choice, or None if it has no contents, as in 0.13.0. A damaged choice knows no other folder."""
+        content = self._store.read(self._folder + name, FILE_BYTES_MAX)
+        try:
+            return None if content == b"\n" else decode_record(content, ChoiceRecord, name)
+        except CorruptArchive:
+            return ChoiceRecord({})
+
+    def put_choice(self, name: str, record: ChoiceRecord) -> None:
+        self._put(name, record)
 
     def manifest(self, base: BaseName) -> Manifest | None:
         """Return a base backup's manifest, or None if it has none."""

@@ -564,7 +564,7 @@ class StoredArchive:
         self._store.put(self._folder + proof_name(wall_ms, revision), [b"\n"])
 
     def put_claim(self, name: str) -> None:
-        """Record that this folder was chosen as current or is disputed (see `zetcd.core.archive.lines`)."""
+        """Record that this folder's cluster disputes another folder (see `zetcd.core.archive.lines`)."""
         self._store.put(self._folder + name, [b"\n"])
 
     def remove(self, name: SegmentName | BaseName | str) -> None:

@@ -21,6 +21,8 @@ class Survey(NamedTuple):
     sizes: dict[str, int]
     contents: Contents
     listing: ArchiveListing
+    #: See `ArchiveSummary.needs_choice`.
+    needs_choice: bool = False
 
     @property
     def lacks_entries(self) -> bool:

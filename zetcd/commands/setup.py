@@ -105,18 +105,25 @@ def _for_new_member(command: Callable[..., None]) -> Callable[..., None]:
     metavar="SECRET_FILE",
     help="Create a standby for the cluster that this join secret belongs to, with the same users and keys.",
 )
+@click.option(
+    "--beside-original",
+    is_flag=True,
+    help="With --restore, go on although another cluster still writes to the archive. The new cluster does not "
+    "become the default for later restores.",
+)
 @options.CLUSTER
 @options.TO_REVISION
 @options.TO_TIME
 @options.TO_MARK
 @_for_new_member
-def init_command(
+def init_command(  # noqa: PLR0913 - one for each option
     host: Host,
     place: MemberAddress,
     *,
     archive: str | None,
     restore: Path | None,
     standby: Path | None,
+    beside_original: bool,
     cluster: str,
     **points: int | str | None,
 ) -> None:
@@ -135,11 +142,19 @@ def init_command(
             f"--{name.replace('_', '-')} {value}" for name, value in given if value is not None
         )
         with options.show_progress() as progress:
-            order = found.RestoreOptions(restore, archive or "", cluster, target, selection)
+            order = found.RestoreOptions(
+                restore,
+                archive or "",
+                cluster,
+                target,
+                selection,
+                beside_original,
+                options.command_without_cluster(),
+            )
             found.init_restored(host, place, order, progress)
-    elif cluster or any(each is not None for each in points.values()):
+    elif beside_original or cluster or any(each is not None for each in points.values()):
         raise click.UsageError(
-            "--cluster, --to-revision, --to-time and --to-mark require --restore"
+            "--beside-original, --cluster, --to-revision, --to-time and --to-mark require --restore"
         )
     elif archive is None:
         raise click.UsageError("specify a backup location, such as --archive s3://backups/zetcd")

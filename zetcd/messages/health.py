@@ -51,6 +51,8 @@ class ArchiveCondition(Message, frozen=True):
     own_folder: str = ""
     #: Whether this member may have archived a wrong entry in ``own_folder``.
     is_suspect: bool = False
+    #: Whether a restore would not default to ``own_folder``.
+    needs_choice: bool = False
 
 
 class ArchiveRecord(Message, frozen=True):

@@ -18,8 +18,8 @@ from typing import Final, NamedTuple
 from msgspec.structs import replace
 
 from zetcd.backup import activity, catalog
-from zetcd.backup.lines import last_change
-from zetcd.backup.points import RestorePoint, RestoreTarget, find
+from zetcd.backup.choice import read_folder, request_take_over
+from zetcd.backup.points import RestoreTarget, find
 from zetcd.backup.replay import ArchiveReplay, Progress
 from zetcd.backup.repository import ArchiveKeys, StoredArchive
 from zetcd.backup.restore import restore
@@ -32,7 +32,7 @@ from zetcd.config.loading import contains_log
 from zetcd.core.apply import Identity
 from zetcd.core.apply.auth_tables import WritableAuthTables
 from zetcd.core.archive.times import time_text
-from zetcd.errors import ExitCode, NotArchived
+from zetcd.errors import ExitCode, ZetcdError
 from zetcd.messages.auth import AuthState, Role, User
 from zetcd.offline.restore import initial_members_of, make_member
 from zetcd.runtime.files.runtime_directory import UNFINISHED_NAME
@@ -57,11 +57,15 @@ class RestoreOptions(NamedTuple):
     recovery_file: Path
     #: The archive's URL. If empty, the URL in the recovery file is used.
     url: str
-    #: The cluster to restore from the archive. If empty, the most recent cluster is used.
+    #: The folder or the cluster id to restore. If empty, the archive's default is used.
     cluster: str
     target: Callable[[StoredArchive], RestoreTarget]
     #: The options that select the cluster and the point, as they were typed.
     selection: str
+    #: Whether to go on although another cluster writes to the archive.
+    is_beside_original: bool = False
+    #: The command without ``--cluster``, which an error repeats for each folder.
+    command: str = ""
 
 
 def init(host: Host, place: MemberAddress, url: str, primary: Primary | None = None) -> None:
@@ -111,29 +115,76 @@ def init_restored(
         store = recovery.open_archive(access)
         recovery.require_not_moved(store, order.recovery_file)
         check_machine(config)
-        with _warning_of_growth(store):
-            secret, make_data = _plan_restore(host, config, access, order, progress)
-            _prepare(host, access)
-            _bootstrap(host, secret, planned, make_data)
+        _restore(host, planned, access, order, progress)
     _print_summary(host, config, order.recovery_file)
 
 
-@contextmanager
-def _warning_of_growth(store: ObjectStore) -> Iterator[None]:
-    """Warn if a cluster archives new writes during the restore. Any waiting comes last, so no outage is prolonged."""
-    began = time.time()
+def _restore(
+    host: Host,
+    planned: install.InstallPlan,
+    access: ArchiveAccess,
+    order: RestoreOptions,
+    progress: Progress,
+) -> None:
+    """Restore the member, unless another cluster is alive. Unless one is, the new cluster takes over the archive."""
+    store, began = recovery.open_archive(access), time.time()
     ends = activity.read_ends(store, (each.archive for each in catalog.archives_in(store)), began)
-    yield
+    secret, restore_data = _plan_restore(host, planned.config, access, order, progress)
+    if not order.is_beside_original:
+        _require_quiet(store, ends, began)
+
+    def make_data() -> None:
+        restore_data()
+        # A cluster that writes rarely may show itself only now.
+        grown = activity.growing(store, ends, 0)
+        for each in grown:
+            print_line(
+                f'Warning: {_alive_text(each)} Keep only one of them running. See "If the lost machines return" in: '
+                "zetcd manual setup"
+            )
+        if not (grown or order.is_beside_original):
+            request_take_over(Path(planned.config.wal_dir))
+
+    _prepare(host, access)
+    with _removing_keys_on_refusal(host, planned.config):
+        _bootstrap(host, secret, planned, make_data)
+
+
+def _require_quiet(store: ObjectStore, ends: list[activity.FolderEnd], began: float) -> None:
+    """Raise `SetupError` if a folder grows. This waits only if the archive was written to a moment ago."""
     last = max((each.growth.gained_ms for each in ends), default=0) / 1000
     seconds = min(last + _QUIET_SECONDS, began + activity.WATCH_SECONDS) - time.time()
     if seconds >= 1:
         print_line(f"Checking for {seconds:.0f} s that no other cluster writes to the archive")
-    for each in activity.growing(store, ends, min(seconds, activity.WATCH_SECONDS)):
-        print_line(
-            f"Warning: cluster {each.name} is alive, although this machine cannot reach it. Its archive has just "
-            f"grown to revision {each.growth.revision}, and a restored cluster does not receive its writes. Keep "
-            'only one of them running. See "If the lost machines return" in: zetcd manual setup'
+    if grown := activity.growing(store, ends, min(seconds, activity.WATCH_SECONDS)):
+        raise SetupError(
+            f"{_alive_text(grown[0])} Nothing was changed. Stop its members, and run this command again. To start a "
+            "second cluster beside it, add --beside-original"
         )
+
+
+def _alive_text(end: activity.FolderEnd) -> str:
+    return (
+        f"the cluster in the folder {end.name} is alive, although this machine cannot reach it. The folder has just "
+        f"grown to revision {end.growth.revision}, and a restored cluster does not receive those writes."
+    )
+
+
+@contextmanager
+def _removing_keys_on_refusal(host: Host, config: Config) -> Iterator[None]:
+    """Remove the new keys and settings if no data could be restored. The replay needs them, so they come first."""
+    before = set(host.directory.iterdir()) if exists(host.directory) else set()
+    try:
+        yield
+    except ZetcdError, SetupError, OSError:
+        if not host.is_dry_run and not contains_log(config.wal_dir):
+            new = (
+                each for each in host.directory.iterdir() if each not in before and is_file(each)
+            )
+            # Without the secret, any other file would pass for a manual installation.
+            for each in sorted(new, key=lambda path: path == host.secret_file):
+                each.unlink()
+        raise
 
 
 def _skip_repeated_restore(host: Host, order: RestoreOptions) -> None:
@@ -250,9 +301,8 @@ def _plan_restore(
         store, ArchiveKeys(unseal=unseal, disk_key_file=config.encryption_key_file)
     )
     deposits = recovery.list_archived_secrets(store)
-    found = catalog.select_archives(there, access.url, order.cluster or _latest(there, deposits))
-    catalog.reject_unchosen_fork(found, access.url)
-    archive = catalog.newest_history(found, access.url, print_line)
+    found = catalog.select_archives(there, access.url, order.cluster)
+    archive = catalog.open_default(found, access.url, print_line, order.command)
     own = [each for each in deposits if each.cluster_id == archive.cluster_id]
     if not own:
         text = (
@@ -262,14 +312,16 @@ def _plan_restore(
         raise SetupError(text, ExitCode.DATA_DIR)
     secret = recovery.read_archived_secret(store, own[-1], order.recovery_file)
     _require_stopped(access, order)
-    point, above = _find_point(archive, order, there), catalog.highest_revision(there)
+    with catalog.naming_other_folders(archive):
+        point = find(archive, order.target(archive))
+    above = catalog.highest_revision(there)
     if point.shortfall is not None:
         point.shortfall.refuse()
 
     def make_data() -> None:
         host.write(host.directory / _SELECTION_NAME, order.selection, FileMode.ADMINISTRATOR)
         outcome = restore(archive, point, config, Recovery(above=above), progress)
-        last = last_change(archive).wall_ms
+        last = read_folder(archive).changed_ms
         end = f"The archive ends at {time_text(last)}." if last else ""
         print_line(
             f"  restored revision {outcome.revision} of cluster {archive.name}. {point.note or end}"
@@ -279,46 +331,6 @@ def _plan_restore(
 
     restores = deposits[-1].restores + 1
     return replace(secret, archive=access, cluster_id=0, restores=restores), make_data
-
-
-def _find_point(
-    archive: StoredArchive, order: RestoreOptions, there: list[catalog.NamedArchive]
-) -> RestorePoint:
-    """Find the requested restore point.
-
-    If the restore point is not in this cluster's archive, the error lists the other clusters that might contain it.
-    """
-    try:
-        return find(archive, order.target(archive))
-    except NotArchived as error:
-        others = ", ".join(each.name for each in there if each.archive is not archive)
-        if not others:
-            raise
-        raise NotArchived(
-            f"{error.detail}\nOnly cluster {archive.name} was searched. Use --cluster to select one of the other "
-            f"archived clusters: {others}"
-        ) from None
-
-
-def _latest(there: list[catalog.NamedArchive], deposits: list[recovery.ArchivedSecret]) -> str:
-    """Return the id of the cluster to restore by default.
-
-    The default is the chosen or else the most recently restored cluster, provided that no other cluster may have a
-    newer change. If there is no default, return an empty string so that the user has to choose.
-    """
-    # A cluster's newest history comes last, and so replaces its older ones.
-    changes = {folder.cluster_id: each for folder, each in catalog.last_changes(there).items()}
-    stored = {cluster_id: each for cluster_id, each in changes.items() if each.exists}
-    known = [each.cluster_id for each in deposits if each.cluster_id in stored]
-    if (chosen := catalog.standing_choice(there)) and chosen.cluster_id in known:
-        print_line(
-            f"Cluster {chosen.name} was chosen with zetcd backup choose; use --cluster to select another"
-        )
-        return f"{chosen.cluster_id:x}"
-    if not known:
-        return ""
-    own_ms = stored.pop(known[-1]).wall_ms
-    return "" if any(each.may_follow(own_ms) for each in stored.values()) else f"{known[-1]:x}"
 
 
 def _require_stopped(access: ArchiveAccess, order: RestoreOptions) -> None:

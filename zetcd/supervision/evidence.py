@@ -111,6 +111,7 @@ class ArchiverMonitor:
             latest_folder=rivalry.latest if rivalry else "",
             own_folder=exact_name_of(summary.folder) if summary.folder else "",
             is_suspect=is_suspect and bool(summary.folder),
+            needs_choice=summary.needs_choice,
         )
 
 

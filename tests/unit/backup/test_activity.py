@@ -9,8 +9,8 @@ import pytest
 from tests.unit.backup.archives import archive_of, days_of
 from zetcd.backup.activity import find_rivalry, growing, read_ends
 from zetcd.backup.archiver import Archiver
-from zetcd.backup.catalog import archives_in, exact_name, newest_history, standing_choice
-from zetcd.backup.lines import choose
+from zetcd.backup.catalog import archives_in, decide, exact_name
+from zetcd.backup.choice import choose
 from zetcd.backup.maintenance import ArchiveMaintenance
 from zetcd.backup.member_state import MemberObservation
 from zetcd.backup.repository import StoredArchive
@@ -19,7 +19,6 @@ from zetcd.core.archive.growth import Rivalry
 from zetcd.core.archive.manifests import HistoryRecord, Manifest
 from zetcd.core.archive.object_names import BaseName
 from zetcd.core.archive.segment import DIGEST_AT_START, Timestamp
-from zetcd.errors import NotArchived
 from zetcd.messages.raft import EntryType, LogEntry
 from zetcd.runtime.files.archive_hold import read_summary
 
@@ -88,16 +87,6 @@ def test_an_earlier_cluster_or_history_is_reported_for_ten_minutes(store, old, c
     assert find_rivalry(store, 1110) is None
 
 
-def test_a_choice_stands_until_another_cluster_changes(store, old):
-    new = begin(store, 3, 1000)
-    write(new, 1, 1010)
-    assert standing_choice(archives_in(store)) is None
-    choose(old, [each for _, each in archives_in(store)])
-    assert standing_choice(archives_in(store)).name == old.name
-    write(new, 2, int(time.time()) + 60)
-    assert standing_choice(archives_in(store)) is None
-
-
 def test_a_choice_needs_no_access_to_other_clusters(store, old):
     new = begin(store, 3, 1000)
     write(new, 1, 1010)
@@ -106,50 +95,13 @@ def test_a_choice_needs_no_access_to_other_clusters(store, old):
     assert old.lineage().is_chosen
 
 
-def test_a_choice_settles_the_doubt_about_a_damaged_history_for_good(store, old, tmp_path):
-    second = begin(store, 7, 1000, "a" * 16)
-    write(second, 3, 1010)
-    max(tmp_path.glob(f"bucket/{old.name}/log/*")).write_bytes(b"damaged")
-    with pytest.raises(NotArchived, match="--cluster"):
-        newest_history(archives_in(store), "url", print)
-    choose(second, [old])
-    later = int(time.time()) + 60
-    third = begin(store, 7, later, "b" * 16)
-    write(third, 4, later)
-    assert newest_history(archives_in(store), "url", print).name == third.name
-
-
-def test_a_base_backup_of_another_cluster_ends_a_choice(store, old):
-    choose(old, [each for _, each in archives_in(store)])
-    write_base(store, begin(store, 3, 1000), 5, int(time.time()) + 60)
-    assert standing_choice(archives_in(store)) is None
-
-
-def test_a_history_with_only_a_base_backup_is_the_default_until_an_earlier_one_changes(store, old):
-    new = begin(store, 7, 1000, "a" * 16)
+@pytest.mark.parametrize(("revision", "stands"), [(2, True), (3, False)])
+def test_only_a_base_backup_beyond_the_log_ends_a_choice(store, old, revision, stands):
+    new = begin(store, 3, 1000)
     write_base(store, new, 5, 1010)
-    assert newest_history(archives_in(store), "url", print).name == new.name
-    write(old, 3, 1100)
-    with pytest.raises(NotArchived, match="--cluster"):
-        newest_history(archives_in(store), "url", print)
-
-
-def test_a_base_backup_beyond_the_log_of_an_earlier_history_counts_as_a_change(store, old):
-    new = begin(store, 7, 1000, "a" * 16)
-    write(new, 1, 1010)
-    write_base(store, old, 2, 1100)
-    assert newest_history(archives_in(store), "url", print).name == new.name
-    write_base(store, old, 9, 1100)
-    with pytest.raises(NotArchived, match="--cluster"):
-        newest_history(archives_in(store), "url", print)
-
-
-def test_another_base_backup_of_the_same_state_is_not_a_change(store, old):
-    write_base(store, old, 9, 995)
-    new = begin(store, 7, 1000, "a" * 16)
-    write(new, 1, 1010)
-    write_base(store, old, 9, 1100)
-    assert newest_history(archives_in(store), "url", print).name == new.name
+    choose(new, [old])
+    write_base(store, old, revision, 1100)
+    assert decide(archives_in(store)).default == exact_name(new) * stands
 
 
 def test_late_uploads_raise_nothing(store, old):

@@ -60,12 +60,13 @@ def test_a_later_history_gets_its_own_folder(tmp_path: Path, first_id: int, coun
     assert folders(place) == [FIRST, LATER]
     names = [each["name"] for each in json.loads(run("list", place, "--json").stdout)]
     assert keys_in(place, "--cluster", names[0]) == before
-    newest = keys_in(place, "--cluster", "c1")
+    newest = keys_in(place, "--cluster", names[1])
     assert (len(newest), newest & before) == (count + 1, set())
-    assert newest == keys_in(place) == keys_in(place, "--cluster", names[1])
-    notice = run("get", place).stderr
-    assert f"using the newest history, {LATER}" in notice
-    assert all(f"\n  {name}  revision 1 to " in notice for name in names)
+    refusal = run("get", place, "--cluster", "c1").stderr
+    assert all(f"--cluster {name}  # revision 1 to " in refusal for name in names)
+    run("choose", place, LATER)
+    assert newest == keys_in(place) == keys_in(place, "--cluster", "c1")
+    assert LATER in run("get", place).stderr
     assert run("verify", place).stdout.count("Restored entries") == 2
 
 
@@ -78,8 +79,7 @@ def test_a_restore_does_not_choose_a_history_that_began_empty_after_another(tmp_
                 one.step(1.0)
     restore = ("restore", "--from", place, "--data-dir", tmp_path / "new")
     refusal = run(*restore).stderr
-    assert "empty store" in refusal
-    assert LATER in next(each for each in refusal.splitlines() if "most recently updated" in each)
+    assert f"--cluster {LATER}" in refusal.splitlines()[-1]
     assert not (tmp_path / "new").exists()
 
     restore += ("--cluster", LATER, "--above-archive")
@@ -198,7 +198,8 @@ def test_the_archiver_follows_a_new_log_or_history(tmp_path: Path, change: str) 
         running.run_once(is_last=False)
     log.close()
     assert folders(place) == [FIRST, LATER]
-    assert (len(keys_in(place)), len(keys_in(place, "--cluster", f"{FIRST}-{0:016x}"))) == (4, 3)
+    sizes = [len(keys_in(place, "--cluster", each)) for each in (LATER, f"{FIRST}-{0:016x}")]
+    assert sizes == [4, 3]
 
 
 def test_a_read_only_data_directory_ends_the_archiver(
@@ -272,7 +273,7 @@ def test_a_stray_history_is_not_taken_for_the_newest_state(tmp_path: Path) -> No
         real.add_entries(1)
         archive(real, stored, 30)
     done = run("get", tmp_path / "archive", "--cluster", "c1")
-    assert (done.exit_code, "select one with --cluster" in done.stderr) == (1, True)
+    assert (done.exit_code, f"--cluster {LATER}" in done.stderr) == (1, True)
 
 
 def test_an_extra_copy_does_not_release_the_log_of_the_real_archive(
@@ -347,13 +348,6 @@ def test_members_that_begin_at_different_checkpoints_write_one_archive(
         assert [each.revision for each in verify(stored, tmp_path, ignored)] == [
             members[0].revision
         ]
-
-
-@pytest.mark.usefixtures("following")
-def test_a_time_in_a_missing_segment_gets_a_warning(stored: StoredArchive) -> None:
-    stored.remove(stored.contents().segments[1])
-    stored.remove(stored.contents().segments[1])
-    assert "gap" in find(stored, RestoreTarget(wall_ms=2 * SECOND)).note
 
 
 @pytest.mark.parametrize("lost", [(0,), (1,), (3,), (0, 2), (0, 1, 2, 3)])

@@ -7,6 +7,7 @@ import shlex
 import shutil
 import socket
 import time
+from functools import partial
 from pathlib import Path
 
 import pytest
@@ -14,7 +15,6 @@ import pytest
 from tests.aged_archive import Age, write_aged
 from tests.unit.setup.hosts import state, verifies, zetcd
 from zetcd.backup.continuity import MemberNotReady
-from zetcd.backup.lines import choose
 from zetcd.backup.points import RestoreTarget
 from zetcd.backup.recoverable import mounted_archive, why_unrestorable
 from zetcd.backup.repository import StoredArchive
@@ -24,7 +24,7 @@ from zetcd.common.keys.authority import certificate_pem, new_self_signed
 from zetcd.config import config_from_table, load_config
 from zetcd.config.installation import archive_target, setup_directory
 from zetcd.config.shared import changed_settings
-from zetcd.core.archive.manifests import HistoryRecord
+from zetcd.core.archive.choice import TAKE_OVER_NAME
 from zetcd.core.archive.retention import Retention
 from zetcd.core.archive.segment import DIGEST_AT_START, Timestamp
 from zetcd.messages.raft import EntryType, LogEntry
@@ -33,6 +33,7 @@ from zetcd.setup import found, recovery, units
 from zetcd.setup.credentials import renew_certificates
 from zetcd.setup.host import Host
 from zetcd.setup.member_config import member_address_of, with_shared
+from zetcd.setup.report import SetupError
 from zetcd.setup.secret import DAY_SECONDS, own_secret
 
 
@@ -211,46 +212,62 @@ def test_a_recovery_file_in_a_pipe_selects_the_archived_keys(host):
     assert Path(archive.keys.disk_key_file).read_text().split() == list(secret.disk_keys)
 
 
-@pytest.mark.parametrize("fork_index", [0, 4], ids=["recovered", "old images"])
-def test_a_restore_does_not_default_to_a_fork_that_nobody_chose(host, tmp_path, fork_index):
-    first = StoredArchive(DirectoryStore(tmp_path / "archive"), state(host)[0].cluster_id)
-    later = first.of_history("b" * 16)
-    first.records.claim(HistoryRecord("a" * 16, 1))
-    later.records.claim(HistoryRecord(("a" if fork_index else "b") * 16, 2, fork_index=fork_index))
-    port = ("--port", member_address_of(state(host)[1]).port)
-    said = restore(host, *port).output
-    assert (f"--cluster {first.name}-{'0' * 16}" in said) == bool(fork_index), said
-    assert ("no base backup" in said) != bool(fork_index)
-    assert "no base backup" in restore(host, *port, "--cluster", later.name).output
-    choose(later, [first])
-    assert "no base backup" in restore(host, *port).output
-
-
-@pytest.mark.parametrize("is_alive", [True, False])
-def test_a_restore_succeeds_and_warns_if_the_archive_grows(host, tmp_path, capsys, is_alive):
-    (secret, config), now = state(host), int(time.time() * 1000)
-    write_aged(tmp_path / "aged", Age(end=now / 1000 - 60).times(0.002), secret.cluster_id)
+def aged_folder(host, tmp_path, seconds):
+    """Fill the cluster's folder with changes that end so many seconds ago."""
+    cluster_id = state(host)[0].cluster_id
+    write_aged(tmp_path / "aged", Age(end=time.time() - seconds).times(0.002), cluster_id)
     shutil.copytree(tmp_path / "aged", tmp_path / "archive", dirs_exist_ok=True)
-    folder = StoredArchive(DirectoryStore(tmp_path / "archive"), secret.cluster_id)
+    return StoredArchive(DirectoryStore(tmp_path / "archive"), cluster_id)
+
+
+@pytest.mark.parametrize(
+    ("writes", "is_beside", "outcome"),
+    [
+        ("never", False, "takes over"),
+        ("before the replay", False, "refused"),
+        ("during the replay", False, "beside"),
+        ("before the replay", True, "beside"),
+        ("never", True, "beside"),
+    ],
+)
+def test_a_restore_replaces_only_a_silent_cluster(host, tmp_path, writes, is_beside, outcome):
+    folder, now = aged_folder(host, tmp_path, 60), int(time.time() * 1000)
     index = folder.contents().newest.last + 1
 
-    def write_meanwhile(_):
-        if is_alive:
+    def write(moment):
+        if moment == writes:
             seen = Timestamp(now - 1000, now, index, 987_654)
             folder.put_segment([LogEntry(EntryType.NORMAL, 1, index)], DIGEST_AT_START, (seen,))
 
-    order = found.RestoreOptions(host.recovery_file, "", "", lambda _: RestoreTarget(), "")
-    new = Host.of(tmp_path / "b")
+    def target(_):
+        write("before the replay")
+        return RestoreTarget(index=index - 1)
+
+    order = found.RestoreOptions(host.recovery_file, "", "", target, "", is_beside)
+    new, place = Host.of(tmp_path / "b"), member_address_of(state(host)[1])
     new.directory.mkdir()
-    found.init_restored(new, member_address_of(config), order, write_meanwhile)
-    assert (state(new)[0].restores, "987654" in capsys.readouterr().out) == (1, is_alive)
+    run = partial(found.init_restored, new, place, order, lambda _: write("during the replay"))
+    if outcome == "refused":
+        with pytest.raises(SetupError, match=r"987654.*--beside-original"):
+            run()
+        assert list(new.directory.iterdir()) == []
+    else:
+        run()
+        takes_over = Path(state(new)[1].wal_dir, TAKE_OVER_NAME).exists()
+        assert (state(new)[0].restores, takes_over) == (1, outcome == "takes over")
+
+
+def test_a_restore_that_the_replay_refuses_leaves_no_keys(host, tmp_path):
+    aged_folder(host, tmp_path, 600)
+    port = ("--port", member_address_of(state(host)[1]).port)
+    refused = restore(host, *port, "--to-revision", 987_654)
+    assert (refused.exit_code, "987654" in refused.output) == (1, True)
+    assert not (tmp_path / "b").exists()
+    assert restore(host, *port, "--beside-original").exit_code == 0
 
 
 def test_a_restore_stops_before_a_gap_only_on_request(host, tmp_path):
-    secret, config = state(host)
-    write_aged(tmp_path / "aged", Age(end=time.time() - 600).times(0.002), secret.cluster_id)
-    shutil.copytree(tmp_path / "aged", tmp_path / "archive", dirs_exist_ok=True)
-    folder = StoredArchive(DirectoryStore(tmp_path / "archive"), secret.cluster_id)
+    config, folder = state(host)[1], aged_folder(host, tmp_path, 600)
     contents = folder.contents()
     for name in (*contents.bases, contents.segments[5]):
         folder.remove(name)
@@ -269,33 +286,11 @@ def test_a_restore_defaults_to_a_replaced_cluster_that_was_chosen(host, tmp_path
         seen = Timestamp(0, wall_ms, 5, 5)
         folder.put_segment([LogEntry(EntryType.NORMAL, 1, 5)], DIGEST_AT_START, (seen,))
     port = ("--port", member_address_of(config).port)
-    assert "multiple clusters" in restore(host, *port).output
+    assert restore(host, *port).output.count("init --restore") == 2
     zetcd("backup", "choose", tmp_path / "archive", old.name)
     said = restore(host, *port).output
-    assert f"Cluster {old.name} was chosen" in said
-    assert f"Only cluster {old.name} was searched" in said
-
-
-@pytest.mark.parametrize("other", ["cluster", "history"])
-def test_a_restore_does_not_pass_over_a_folder_whose_last_segment_is_damaged(host, tmp_path, other):
-    (secret, config), store = state(host), DirectoryStore(tmp_path / "archive")
-    old = new = StoredArchive(store, secret.cluster_id)
-    if other == "cluster":
-        old = StoredArchive(store, 3)
-    else:
-        new = old.of_history("b" * 16)
-        old.records.claim(HistoryRecord("a" * 16, 1))
-        new.records.claim(HistoryRecord("b" * 16, 2))
-    for folder, wall_ms in ((old, 1000), (new, 2000)):
-        seen = Timestamp(0, wall_ms, 5, 5)
-        folder.put_segment([LogEntry(EntryType.NORMAL, 1, 5)], DIGEST_AT_START, (seen,))
-    port = ("--port", member_address_of(config).port)
-    assert "select one with --cluster" not in restore(host, *port).output
-    (segment,) = tmp_path.glob(f"archive/{old.name}/log/*")
-    segment.write_bytes(segment.read_bytes()[:10])
-    assert "select one with --cluster" in restore(host, *port).output
-    zetcd("backup", "choose", tmp_path / "archive", new.name)
-    assert "select one with --cluster" not in restore(host, *port).output
+    assert f"{old.name}-{0:016x}, which was chosen" in said
+    assert f"Only the folder {old.name}-{0:016x} was searched" in said
 
 
 def test_recover_finds_the_expired_certificate_of_a_stopped_member(host, monkeypatch):

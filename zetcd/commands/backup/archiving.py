@@ -1,6 +1,6 @@
 """Defines the commands that write to an archive.
 
-These are ``run``, ``end``, ``choose``, ``key``, ``now``, ``mark`` and ``prune``.
+These are ``run``, ``end``, ``key``, ``now``, ``mark`` and ``prune``.
 """
 
 from __future__ import annotations
@@ -16,6 +16,7 @@ lazy import structlog
 
 from zetcd.commands.backup.options import (
     CLUSTER,
+    DATA_DIR,
     DISK_KEYS,
     FILE,
     IDENTITY,
@@ -26,12 +27,14 @@ from zetcd.commands.backup.options import (
     REVISION,
     SCRATCH,
     TO_TIME,
+    WAL_DIR,
     ArchiveSource,
     ConnectedCommand,
     SecondsRange,
     duration_of,
     exit_on_error,
     for_each,
+    member_config,
     print_note,
     report_point,
     require_age,
@@ -44,9 +47,7 @@ from zetcd.commands.backup.options import (
 from zetcd.errors import InvalidArgument, NotArchived
 lazy from zetcd.backup import mark
 lazy from zetcd.backup.base_backup import current_recipients, write_base
-lazy from zetcd.backup.catalog import archives_in, select_archives
 lazy from zetcd.backup.end import end_archiving
-lazy from zetcd.backup.lines import choose
 lazy from zetcd.backup.points import find
 lazy from zetcd.backup.prune import prune
 lazy from zetcd.backup.recoverable import mounted_archive, why_unrestorable
@@ -56,29 +57,16 @@ lazy from zetcd.backup.stores.age_keys import Identities, write_identity
 lazy from zetcd.backup.stores.object_store import ObjectStore
 lazy from zetcd.backup.stores.opening import destination_of
 lazy from zetcd.common.go_text import size_text
-lazy from zetcd.config import Config, config_from_table, load_config
+lazy from zetcd.config import Config
 lazy from zetcd.config.installation import archive_target, setup_directory
 lazy from zetcd.core.archive.named_points import object_of
 lazy from zetcd.telemetry import log as telemetry
 
-_PATH: Final = click.Path(path_type=Path, file_okay=False)
-_DATA_DIR: Final = click.option(
-    "--data-dir",
-    type=_PATH,
-    help="Path to the member's data directory. Use this instead of CONFIG_FILE.",
-)
-_WAL_DIR: Final = click.option(
-    "--wal-dir",
-    type=_PATH,
-    help="Path to the member's write-ahead log directory, if it is outside the data directory. Requires "
-    "--data-dir.",
-)
-
 
 @click.command("run")
 @click.argument("config_file", type=FILE, required=False)
-@_DATA_DIR
-@_WAL_DIR
+@DATA_DIR
+@WAL_DIR
 @click.option(
     "--to", "url", required=True, metavar="URL", help="URL or directory to write the archive to."
 )
@@ -132,7 +120,7 @@ def run_command(**given: Any) -> None:  # noqa: ANN401 - click has checked each 
     have to be running. Archiving continues until the command receives SIGTERM or SIGINT.
     """
     with exit_on_error():
-        config = _member(given["config_file"], given["data_dir"], given["wal_dir"])
+        config = member_config(given["config_file"], given["data_dir"], given["wal_dir"])
         options = RunOptions(
             given["every"],
             duration_of(given["base_every"], "--base-every"),
@@ -204,8 +192,8 @@ def _warn_of_target(error: str) -> None:
 
 @click.command("end")
 @click.argument("config_file", type=FILE, required=False)
-@_DATA_DIR
-@_WAL_DIR
+@DATA_DIR
+@WAL_DIR
 def end_command(config_file: Path | None, data_dir: Path | None, wal_dir: Path | None) -> None:
     """Stop archiving permanently. The existing archive is left unchanged.
 
@@ -213,50 +201,11 @@ def end_command(config_file: Path | None, data_dir: Path | None, wal_dir: Path |
     longer exist, run the command on the host of any running member.
     """
     with exit_on_error():
-        end_archiving(_member(config_file, data_dir, wal_dir))
+        end_archiving(member_config(config_file, data_dir, wal_dir))
     click.echo(
         "Archiving is now disabled for this member. The other members follow when they next hear from it, "
         "unless archiving is still enabled for one of them."
     )
-
-
-@click.command("choose")
-@click.argument("url")
-@click.argument("cluster")
-@METADATA
-def choose_command(url: str, cluster: str, *, may_ask_metadata: bool) -> None:
-    """Choose whether restores default to a cluster or its clone.
-
-    CLUSTER is the name that zetcd backup list shows for the original cluster or one of its clones. Before you choose
-    one, stop the archivers for all the others. This command does not delete anything.
-    """
-    with exit_on_error():
-        there = archives_in(ArchiveSource(url, cluster, may_ask_metadata=may_ask_metadata).store())
-        found = select_archives(there, url, cluster)
-        if len(found) > 1:
-            names = ", ".join(each.name for each in found)
-            raise InvalidArgument(f"CLUSTER must be one of {names}, not {cluster!r}")
-        name, archive = found[0]
-        choose(archive, (each.archive for each in there))
-    if all(each.archive.cluster_id == archive.cluster_id for each in there):
-        click.echo(f"Restores will now use {name} by default.")
-    else:
-        click.echo(
-            f"zetcd init --restore will now prefer {name}. The archive also contains other clusters, so "
-            f"zetcd backup restore still needs --cluster {archive.cluster_id:016x}."
-        )
-
-
-def _member(config_file: Path | None, data_dir: Path | None, wal_dir: Path | None) -> Config:
-    if (config_file is None) == (data_dir is None) or (wal_dir and not data_dir):
-        raise InvalidArgument("specify the member with either CONFIG_FILE or --data-dir DIRECTORY")
-    if config_file is None:
-        return config_from_table({"data-dir": str(data_dir), "wal-dir": str(wal_dir or "")})
-    if config_file.suffix in (".yaml", ".yml"):
-        raise InvalidArgument(
-            f"{config_file} is an etcd configuration file: pass its data-dir value to --data-dir instead"
-        )
-    return load_config(config_file, checks_place=True)
 
 
 @click.command("key")
@@ -409,7 +358,6 @@ def prune_command(
 COMMANDS: Final = (
     run_command,
     end_command,
-    choose_command,
     key_command,
     now_command,
     mark_command,

@@ -2,9 +2,7 @@
 
 from __future__ import annotations
 
-import sys
 import time
-from contextlib import redirect_stdout, suppress
 from pathlib import Path
 from typing import Final
 
@@ -14,6 +12,7 @@ lazy import msgspec
 from zetcd.commands.backup.options import (
     METADATA,
     SCRATCH,
+    WRITE_CHECK,
     ArchiveSource,
     ConnectedCommand,
     duration_of,
@@ -32,7 +31,6 @@ lazy from zetcd.backup.mark import current_position
 lazy from zetcd.backup.prove import LiveCluster, Proof, proof_recorder, prove, write_metrics
 lazy from zetcd.backup.replay import Progress
 lazy from zetcd.backup.repository import StoredArchive
-lazy from zetcd.backup.stores.directory import DirectoryStore
 lazy from zetcd.backup.stores.opening import destination_of
 lazy from zetcd.backup.verify import gaps_between, verify
 
@@ -43,14 +41,7 @@ _HASH_SECONDS: Final = 600.0
 @click.command("list")
 @click.argument("url")
 @json_option("Print the output as a JSON array.")
-@click.option(
-    "--write-check",
-    is_flag=True,
-    envvar="ZETCD_BACKUP_WRITE_CHECK",
-    show_envvar=True,
-    help="In a bucket, first write a test file, and fail unless a listing shows it. This tells an empty bucket "
-    "from one whose listings all fail.",
-)
+@WRITE_CHECK
 @METADATA
 def list_command(url: str, *, is_json: bool, write_check: bool, may_ask_metadata: bool) -> None:
     """List the archives at URL.
@@ -59,11 +50,8 @@ def list_command(url: str, *, is_json: bool, write_check: bool, may_ask_metadata
     the command notices is listed too, but does not change the exit code. To check an archive, use zetcd backup verify.
     """
     with exit_on_error():
-        store = ArchiveSource(url, may_ask_metadata=may_ask_metadata).store()
-        if write_check and not isinstance(store, DirectoryStore):
-            # The credentials may be allowed to write only to a cluster's folder. Warnings are not part of the output.
-            with suppress(PermissionError), redirect_stdout(sys.stderr):
-                store.check("setup/write-check")
+        source = ArchiveSource(url, may_ask_metadata=may_ask_metadata)
+        store = source.checked_store() if write_check else source.store()
         found = [list_archive(each.archive, name=each.name) for each in archives_in(store)]
         if is_json:
             click.echo(msgspec.json.format(msgspec.json.encode(found), indent=2).decode())

@@ -4,11 +4,14 @@ from __future__ import annotations
 
 import click
 
-from zetcd.commands.backup import archiving, checking, restoring
+from zetcd.commands.backup import archiving, checking, folders, restoring
 from zetcd.commands.output import prepare_streams
 
 
-@click.group(name="backup", commands=[*archiving.COMMANDS, *checking.COMMANDS, *restoring.COMMANDS])
+@click.group(
+    name="backup",
+    commands=[*archiving.COMMANDS, *checking.COMMANDS, *folders.COMMANDS, *restoring.COMMANDS],
+)
 def backup_group() -> None:
     """Archive a member's log and restore from the archive.
 

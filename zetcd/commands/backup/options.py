@@ -8,7 +8,7 @@ import sys
 import threading
 import time
 from collections.abc import Callable, Iterator
-from contextlib import contextmanager, suppress
+from contextlib import contextmanager, redirect_stdout, suppress
 from functools import wraps
 from pathlib import Path
 from typing import Final, NamedTuple
@@ -32,13 +32,14 @@ lazy from zetcd.backup.catalog import (
     NamedArchive,
     archive_of,
     archives_in,
-    newest_history,
+    open_default,
     select_archives,
 )
 lazy from zetcd.backup.inspect import KeyRange
 lazy from zetcd.backup.points import RestorePoint, RestoreTarget
 lazy from zetcd.backup.repository import ArchiveKeys, StoredArchive
 lazy from zetcd.backup.stores.age_keys import Identities, encryptor_for
+lazy from zetcd.backup.stores.directory import DirectoryStore
 lazy from zetcd.backup.stores.object_store import ObjectStore
 lazy from zetcd.backup.stores.opening import open_store
 lazy from zetcd.backup.typed_times import parse_user_duration, parse_user_time
@@ -48,6 +49,7 @@ lazy from zetcd.commands.zetcdctl.cli import Cli, global_options
 lazy from zetcd.commands.zetcdutl.new_member import running_command
 lazy from zetcd.common.keys.encryption import KEY_FILE_VARIABLE
 lazy from zetcd.common.scalars import Index, Revision
+lazy from zetcd.config import Config, config_from_table, load_config
 lazy from zetcd.core.archive.retention import Retention
 lazy from zetcd.core.archive.times import exact_time_text
 lazy from zetcd.setup.archived_keys import disk_key_file, recovery_url
@@ -60,7 +62,7 @@ REVISION: Final = click.IntRange(1, 2**63 - 1)
 CLUSTER: Final = click.option(
     "--cluster",
     default="",
-    help="Cluster to use if several are archived. Specify the name shown by zetcd backup list.",
+    help="Folder of the archive to use, as zetcd backup folders names it, or a cluster id to use its default folder.",
 )
 RECIPIENTS: Final = click.option(
     "--recipient",
@@ -96,6 +98,26 @@ SCRATCH: Final = click.option(
     type=DIRECTORY,
     help="Directory in which to create the temporary store. Default: $TMPDIR.",
 )
+_PATH: Final = click.Path(path_type=Path, file_okay=False)
+DATA_DIR: Final = click.option(
+    "--data-dir",
+    type=_PATH,
+    help="Path to the member's data directory. Use this instead of CONFIG_FILE.",
+)
+WAL_DIR: Final = click.option(
+    "--wal-dir",
+    type=_PATH,
+    help="Path to the member's write-ahead log directory, if it is outside the data directory. Requires "
+    "--data-dir.",
+)
+WRITE_CHECK: Final = click.option(
+    "--write-check",
+    is_flag=True,
+    envvar="ZETCD_BACKUP_WRITE_CHECK",
+    show_envvar=True,
+    help="In a bucket, first write a test file, and fail unless a listing shows it. This tells an empty bucket "
+    "from one whose listings all fail.",
+)
 KEEP_DAILY: Final = click.option(
     "--keep-daily",
     default=0,
@@ -110,6 +132,11 @@ KEEP_WEEKLY: Final = click.option(
     metavar="N",
     help="In addition to the --keep period, retain one base backup per week for N weeks.",
 )
+
+
+def command_without_cluster() -> str:
+    """Return the running command, so that an error can repeat it with each folder's ``--cluster``."""
+    return running_command(without=("cluster",))
 
 
 def print_note(text: str) -> None:
@@ -137,6 +164,15 @@ class ArchiveSource(NamedTuple):
             caller_retries=self.caller_retries,
         )
 
+    def checked_store(self) -> ObjectStore:
+        """Open the object store, and fail if a bucket does not list a file that has just been written."""
+        store = self.store()
+        if not isinstance(store, DirectoryStore):
+            # The credentials may be allowed to write only to a cluster's folder. Warnings are not part of the output.
+            with suppress(PermissionError), redirect_stdout(sys.stderr):
+                store.check("setup/write-check")
+        return store
+
     def keys(self, recipients: tuple[str, ...] = ()) -> ArchiveKeys:
         """Return the keys used to decrypt the archive and to encrypt data for ``recipients``."""
         keys = ArchiveKeys(disk_key_file=str(self.disk_key_file or ""))
@@ -150,8 +186,8 @@ class ArchiveSource(NamedTuple):
             )
 
     def archive(self) -> StoredArchive:
-        """Open the archive selected by the command-line options."""
-        return newest_history(self.archives(), self.url, print_note)
+        """Open the folder that ``--cluster`` selects, or else the default one."""
+        return open_default(self.archives(), self.url, print_note, command_without_cluster())
 
     def archives(self) -> list[NamedArchive]:
         """Open all archives, or only those that match ``--cluster``."""
@@ -179,17 +215,13 @@ class ArchiveSource(NamedTuple):
         return url
 
     def archive_of(self, client: Client) -> StoredArchive:
-        """Open the archive for the running cluster's current history, unless ``--cluster`` selects another one."""
+        """Open the running cluster's folder, unless ``--cluster`` selects another one."""
         if self.cluster:
             return self.archive()
         archive = archive_of(client, self.store(), self.url, self.keys())
         archive.note = print_note
         self._complete_keys(archive)
         return archive
-
-    def archive_for_client(self, client: Client) -> ArchiveSource:
-        """Select the archive for the cluster that ``client`` is connected to, unless ``--cluster`` overrides it."""
-        return self._replace(cluster=self.cluster or f"{client.cluster_id:x}")
 
 
 def with_archive_options(command: Callable[..., None]) -> Callable[..., None]:
@@ -227,6 +259,19 @@ def for_each(archives: list[NamedArchive], work: Callable[[str, StoredArchive], 
             code = code if code == ExitCode.CORRUPTION else exit_code_of(error)
     if code:
         sys.exit(code)
+
+
+def member_config(config_file: Path | None, data_dir: Path | None, wal_dir: Path | None) -> Config:
+    """Return the configuration of the member that CONFIG_FILE, or ``--data-dir`` and ``--wal-dir``, describe."""
+    if (config_file is None) == (data_dir is None) or (wal_dir and not data_dir):
+        raise InvalidArgument("specify the member with either CONFIG_FILE or --data-dir DIRECTORY")
+    if config_file is None:
+        return config_from_table({"data-dir": str(data_dir), "wal-dir": str(wal_dir or "")})
+    if config_file.suffix in (".yaml", ".yml"):
+        raise InvalidArgument(
+            f"{config_file} is an etcd configuration file: pass its data-dir value to --data-dir instead"
+        )
+    return load_config(config_file, checks_place=True)
 
 
 def duration_of(text: str | None, field: str) -> float:
@@ -358,7 +403,8 @@ def target_of(
         raise InvalidArgument(f"{names} cannot be used together")
     for name, value in given.items():
         if name.endswith("_time"):
-            return RestoreTarget(wall_ms=parse_user_time(str(value), f"--{end}-time", time.time()))
+            wall_ms = parse_user_time(str(value), f"--{end}-time", time.time())
+            return RestoreTarget(wall_ms=wall_ms, command=running_command(without=(name,)))
         if name.endswith("_mark"):
             mark = archive.named_point(str(value))
             return RestoreTarget(mark.revision, index=mark.index)

@@ -21,6 +21,7 @@ from zetcd.commands.backup.options import (
     TO_TIME,
     ArchiveSource,
     ConnectedCommand,
+    command_without_cluster,
     logged_progress,
     print_note,
     report_point,
@@ -41,7 +42,8 @@ from zetcd.commands.zetcdutl.new_member import (
 )
 from zetcd.errors import InvalidArgument
 lazy from zetcd.backup import catalog
-lazy from zetcd.backup.catalog import exact_name
+lazy from zetcd.backup.catalog import exact_name, naming_other_folders
+lazy from zetcd.backup.choice import request_take_over
 lazy from zetcd.backup.export import export
 lazy from zetcd.backup.inspect import KeyRange, changes, keys_at
 lazy from zetcd.backup.points import RestoreTarget, find
@@ -112,7 +114,7 @@ def log_command(
     "--txn",
     "is_txn",
     is_flag=True,
-    help="Print a transaction that you can pipe to zetcdctl txn to restore the keys.",
+    help="Print a transaction that you can pipe to zetcdctl txn to restore the keys that had no lease.",
 )
 @SCRATCH
 @with_archive_options
@@ -127,7 +129,8 @@ def get_command(
     **points: int | str | None,
 ) -> None:
     """Show the value of KEY at a given revision or time. If KEY is omitted, show all keys."""
-    with _keys_at(source, points, selected_keys(wanted, is_prefix=prefix), scratch) as found:
+    keys = selected_keys(wanted, is_prefix=prefix)
+    with _keys_at(source.archive(), points, keys, scratch) as found:
         if is_txn:
             _print_txn(found)
             return
@@ -137,13 +140,12 @@ def get_command(
 
 @contextmanager
 def _keys_at(
-    source: ArchiveSource, points: _Points, keys: KeyRange, scratch: Path | None
+    archive: StoredArchive, points: _Points, keys: KeyRange, scratch: Path | None
 ) -> Iterator[Iterator[KeyValue]]:
-    archive = source.archive()
-    target = target_of("to", points, archive)
-    point = find(archive, target)
     with ExitStack() as opened:
-        with show_progress() as progress:
+        with naming_other_folders(archive), show_progress() as progress:
+            target = target_of("to", points, archive)
+            point = find(archive, target)
             revision, found = opened.enter_context(keys_at(archive, point, keys, progress, scratch))
         report_point(target, point, revision)
         yield found
@@ -154,13 +156,14 @@ def _print_txn(found: Iterable[KeyValue]) -> None:
     count = 0
     click.echo()
     for each in found:
-        count += 1
-        click.echo(f"put -- {quote(each.key)} {quote(each.value)}")
         if each.lease:
+            # Without its lease, a lock would never be released.
             print_note(
-                f"{quote(each.key)} was attached to a lease, but will never expire if you restore it with this "
-                "transaction"
+                f"{quote(each.key)} is skipped, because it had a lease: see zetcd backup revert --leased-keys"
             )
+        else:
+            count += 1
+            click.echo(f"put -- {quote(each.key)} {quote(each.value)}")
     click.echo("\n")
     if count > TXN_OPS:
         print_note(
@@ -216,8 +219,9 @@ def revert_command(  # noqa: PLR0913 - one for each option
 ) -> None:
     """Restore KEY from the archive into the running cluster.
 
-    The key is restored to the value that it had at the given revision or time. Keys that currently exist are left
-    unchanged unless you pass --overwrite. Nothing else in the cluster is modified.
+    The key is restored to the value that it had at the given revision or time, in the cluster's own folder unless
+    --cluster selects another. Keys that currently exist are left unchanged unless you pass --overwrite. Nothing else in
+    the cluster is modified.
     """
     if is_all and wanted:
         raise InvalidArgument("KEY and --all cannot be used together")
@@ -232,12 +236,8 @@ def revert_command(  # noqa: PLR0913 - one for each option
         )
     with running_cluster() as client:
         client.status()
-        with _keys_at(
-            source.archive_for_client(client),
-            points,
-            selected_keys(wanted, is_prefix=prefix),
-            scratch,
-        ) as old:
+        keys = selected_keys(wanted, is_prefix=prefix)
+        with _keys_at(source.archive_of(client), points, keys, scratch) as old:
             options = RevertOptions(overwrite, leased_keys, writes=yes)
             done = revert(client, old, options, lambda key, how: click.echo(f"{quote(key)} {how}"))
     _print_reverted(done, is_written=yes)
@@ -281,9 +281,9 @@ def export_command(
     The snapshot can be restored with either zetcdutl or etcdutl.
     """
     archive = source.archive()
-    target = target_of("to", points, archive)
-    point = find(archive, target)
-    with show_progress() as progress:
+    with naming_other_folders(archive), show_progress() as progress:
+        target = target_of("to", points, archive)
+        point = find(archive, target)
         revision, size = export(archive, point, file, progress, scratch)
     report_point(target, point, revision)
     if source.identity or disk_keys(archive.keys.disk_key_file) is not None:
@@ -321,6 +321,13 @@ def export_command(
     help="Repeat an explicit --bump-revision until the revision is higher than that of any cluster in the "
     "archive. Without --bump-revision, it always is.",
 )
+@click.option(
+    "--take-over",
+    is_flag=True,
+    help="The new cluster replaces the archived one, so its archiver makes its folder the default for later "
+    "restores. Omit this for a drill.",
+)
+@json_option("Print the result as one line of JSON.")
 @with_archive_options
 def restore_command(
     source: ArchiveSource,
@@ -337,20 +344,24 @@ def restore_command(
     the restore point to use for the remaining members.
     """
     recovery, is_above = recovery_of(member), bool(member.pop("above_archive"))
+    takes_over, is_json = member.pop("take_over"), member.pop("is_json")
     if is_above and recovery.is_move:
         raise InvalidArgument("--above-archive cannot be used with --bump-revision 0")
     if to_entry and (to_time or to_mark):
         raise InvalidArgument("--to-entry cannot be used with --to-time or --to-mark")
     archive, recovery = _select_archive(source, recovery, is_above=is_above)
     points = {"to_revision": to_revision, "to_time": to_time, "to_mark": to_mark}
-    target = target_of("to", points, archive)
-    target = replace(target, index=to_entry or target.index)
-    point = find(archive, target)
+    with naming_other_folders(archive):
+        target = target_of("to", points, archive)
+        target = replace(target, index=to_entry or target.index)
+        point = find(archive, target)
     if not member["initial_cluster_token"]:
         member["initial_cluster_token"] = f"{archive.name}-{point.token}"
     config = member_of(member)
     with show_progress() as progress, replacing_link(config):
         outcome = restore(archive, point, config, recovery, progress)
+    if takes_over:
+        request_take_over(Path(config.wal_dir))
     report_point(target, point, outcome.revision)
     for note in outcome.notes():
         print_note(note)
@@ -358,15 +369,25 @@ def restore_command(
         last_ms = archive.time_of(point.index, archive.recent_contents(point.index))
         when = f"; the most recent change was at {time_text(last_ms)}" if last_ms else ""
         print_note(f"restored the latest state in the archive{when}")
+    # Name the exact restore point, because a live archive keeps changing. Its last entry and highest revision advance,
+    # and a recent timestamp may later resolve to a different entry.
+    same = ["--cluster", exact_name(archive), "--to-entry", str(point.index)]
+    same += [] if point.revision is None else ["--to-revision", str(point.revision)]
+    same += ["--bump-revision", str(outcome.increase)] if is_above and recovery.bump else []
+    if is_json:
+        result = {
+            "folder": exact_name(archive),
+            "revision": outcome.revision,
+            "cluster_id": f"{config.cluster_id():016x}",
+            "member_id": f"{config.member_id():016x}",
+            "options": same,
+        }
+        click.echo(msgspec.json.encode(result))
+        return
     if len(config.initial_members()) > 1:
-        # Print the exact restore point, because a live archive keeps changing. Its last entry and highest revision
-        # advance, and a recent timestamp may later resolve to a different entry.
-        same = f"--cluster {exact_name(archive)} --to-entry {point.index}"
-        same += "" if point.revision is None else f" --to-revision {point.revision}"
-        same += f" --bump-revision {outcome.increase}" if is_above and recovery.bump else ""
         instead = " and --above-archive" if is_above else ""
         print_note(
-            f"when you restore the other members, replace any restore point options{instead} with: {same}"
+            f"when you restore the other members, replace any restore point options{instead} with: {' '.join(same)}"
         )
     click.echo(
         f"Restored revision {outcome.revision} into {config.data_dir} as member {config.member_id():x} of the new "
@@ -381,8 +402,7 @@ def _select_archive(
     """Return the selected archive, and a recovery that starts above every archived cluster if it should."""
     there = catalog.archives_in(source.store("--from"), source.keys())
     found = catalog.select_archives(there, source.url, source.cluster)
-    archive = catalog.newest_history(found, source.url, print_note)
-    catalog.reject_empty_start(found, source.url)
+    archive = catalog.open_default(found, source.url, print_note, command_without_cluster())
     if is_above or recovery.bump is None:
         highest = catalog.highest_revision(there, print_note if recovery.bump else None)
         recovery = recovery._replace(above=max(highest, recovery.above))

@@ -311,6 +311,12 @@ def _force(kept: Candidate, seen: Situation) -> Iterator[str]:
     yield from _step(
         f"On {kept.label}, and nowhere else, run", key + force_line(kept, seen.folders)
     )
+    if seen.url:
+        place = ["--data-dir", kept.data_dir, "--wal-dir", kept.wal_dir]
+        yield from _step(
+            f"On {kept.label}, make the new cluster the default for later restores",
+            shlex.join(["zetcd", "backup", "take-over", *place]),
+        )
     yield from seen.service_step(f"On {kept.label}, start the member", "start")
     if len(seen.found.members) > 1:
         yield (
@@ -349,6 +355,7 @@ def _move_aside(where: str, seen: Situation, suffix: str, *more: Path) -> Iterat
 def _restore(kept: ArchiveEnd, seen: Situation) -> Iterator[str]:
     if seen.setup is None:
         options = ["--from", seen.url, "--cluster", kept.label, "--to-entry", str(kept.last_entry)]
+        options.append("--take-over")
         yield 'Follow "Restore from the archive" in: zetcd manual own-authority'
         yield from _step(
             "On every machine, select the data with these options", shlex.join(options)

@@ -43,9 +43,15 @@ class Lineage(NamedTuple):
     history: str = ""
     #: See `HistoryRecord.fork_index`.
     fork_index: Index = 0
-    is_chosen: bool = False
+    #: The rank of this folder's latest choice, or 0 if it was never chosen.
+    chosen_rank: int = 0
     #: The ranks of other lineages that were current while this one was still being written.
     disputes: tuple[int, ...] = ()
+
+    @property
+    def is_chosen(self) -> bool:
+        """Whether the folder has ever been chosen."""
+        return self.chosen_rank > 0
 
 
 def lineage_of(suffix: str, record: HistoryRecord | None, names: Iterable[str]) -> Lineage:
@@ -57,7 +63,7 @@ def lineage_of(suffix: str, record: HistoryRecord | None, names: Iterable[str]) 
         suffix=suffix,
         history=record.history_id if record else "",
         fork_index=record.fork_index if record else 0,
-        is_chosen=bool(chosen),
+        chosen_rank=max(chosen, default=0),
         disputes=tuple(rank for kind, rank in claims if kind == "disputes"),
     )
 

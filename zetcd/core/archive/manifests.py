@@ -42,6 +42,13 @@ class HistoryRecord(msgspec.Struct, frozen=True):
     fork_index: Index = 0
 
 
+class ChoiceRecord(msgspec.Struct, frozen=True):
+    """The contents of a choice (see `zetcd.core.archive.choice`)."""
+
+    #: The last entry of each other folder when this one was chosen, by its full name.
+    ends: dict[str, Index]
+
+
 class KeySet(msgspec.Struct, frozen=True):
     """The keys used to encrypt a file."""
 
@@ -89,7 +96,7 @@ class KeyPeriod(msgspec.Struct, frozen=True):
 #: The decoders are created at import time, because msgspec can crash if two threads race to use a type for the first
 #: time.
 _DECODERS: Final[dict[type, msgspec.json.Decoder[object]]] = {
-    each: msgspec.json.Decoder(each) for each in (HistoryRecord, Manifest, KeyPeriod)
+    each: msgspec.json.Decoder(each) for each in (HistoryRecord, ChoiceRecord, Manifest, KeyPeriod)
 }
 
 

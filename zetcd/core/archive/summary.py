@@ -59,6 +59,8 @@ class ArchiveSummary(msgspec.Struct, frozen=True):
     retention: str | None = None
     #: The archiver's evidence that a replaced cluster still accepts writes.
     rivalry: Rivalry | None = None
+    #: Whether a restore would not default to ``folder`` (see `zetcd.core.archive.choice`).
+    needs_choice: bool = False
 
     @property
     def proof_text(self) -> str:

@@ -200,6 +200,8 @@ class Verdict(msgspec.Struct, frozen=True, kw_only=True):
     standby: Standby | None = None
     #: The replicators running alongside the members of a standby or primary. Empty if the other cluster runs etcd.
     replicators: tuple[Replicator, ...] = ()
+    #: The folder that the archivers write to, or an empty string if it is unknown or they use different ones.
+    archive_folder: str = ""
 
 
 #: The decoder is created at import time because msgspec crashes if multiple threads decode a type for the first time

@@ -8,7 +8,7 @@ from msgspec.structs import replace
 
 from zetcd.health.verdict import Finding, Severity, Standby, Status, Step, Verdict, Writes, codes
 from zetcd.health.verdict.counterpart import replicators_of
-from zetcd.health.verdict.evidence import failures_of, reason_of
+from zetcd.health.verdict.evidence import archive_folder_of, failures_of, reason_of
 from zetcd.health.verdict.findings import findings_of, is_leader_busy
 from zetcd.health.verdict.first_start import CODES as FIRST_START_CODES
 from zetcd.health.verdict.repairs import has_no_store, without_members
@@ -62,6 +62,7 @@ def assess(view: ClusterView, now: float) -> Verdict:
         compared_at=timestamp(compared) if compared else "",
         standby=standby,
         replicators=replicators_of(roster),
+        archive_folder=archive_folder_of(roster),
     )
 
 

@@ -109,6 +109,13 @@ def _steps(code: str, name: str, *, is_slow: bool) -> tuple[Step, ...]:
     )
 
 
+def archive_folder_of(roster: Roster) -> str:
+    """Return the folder that the members' archivers write to, or "" unless they agree."""
+    archives = filter(None, (each.condition.archive for each in roster.reports.values()))
+    folders = {each.own_folder for each in archives} - {""}
+    return printable(folders.pop()) if len(folders) == 1 else ""
+
+
 def backup_findings(roster: Roster) -> Iterator[Finding]:
     """Yield findings about failed test restores and about archivers that have stopped or fallen behind.
 
@@ -129,6 +136,7 @@ def backup_findings(roster: Roster) -> Iterator[Finding]:
     if not archives or not any(e.condition.archive_record.index for e in roster.reports.values()):
         yield from _lost_archiver(roster)
     yield from _unrestorable(archives)
+    yield from _unchosen(archives)
     current = [member for member, archive in archives.items() if _is_up_to_date(archive)]
     for member, archive in archives.items():
         if archive.behind_seconds or archive.silent_seconds or archive.error:
@@ -145,7 +153,7 @@ def backup_findings(roster: Roster) -> Iterator[Finding]:
 
 def _is_up_to_date(archive: ArchiveCondition) -> bool:
     # What another cluster does says nothing about this archiver.
-    own = replace(archive, replaced_folder="", latest_folder="", own_folder="")
+    own = replace(archive, replaced_folder="", latest_folder="", own_folder="", needs_choice=False)
     return own == ArchiveCondition()
 
 
@@ -153,6 +161,21 @@ def _may_choose(archives: dict[MemberHealth, ArchiveCondition]) -> bool:
     """Return whether ``backup choose`` is safe. Members that use different folders may have different entries."""
     folders = {e.own_folder or e.disputed_line for e in archives.values() if not e.silent_seconds}
     return len(folders - {""}) <= 1 and not any(each.is_suspect for each in archives.values())
+
+
+def _unchosen(archives: dict[MemberHealth, ArchiveCondition]) -> Iterator[Finding]:
+    running = [each for each in archives.values() if each.own_folder and not each.silent_seconds]
+    # The findings about two running clusters have their own advice. One archiver may see a choice before the others.
+    is_contested = any(each.disputed_line or each.replaced_folder for each in running)
+    if is_contested or not (running and all(each.needs_choice for each in running)):
+        return
+    if _may_choose(archives):
+        text = "The archive has several folders, and a restore would not default to this cluster's."
+        step = Step(
+            "Unless this cluster is a drill or an unwanted copy, choose its folder before you need a restore:",
+            f"zetcd backup choose ARCHIVE {shlex.quote(printable(running[0].own_folder))}",
+        )
+        yield Finding(codes.BACKUP_UNCHOSEN, Severity.NOTE, text, (step,))
 
 
 def _rivalry(archives: dict[MemberHealth, ArchiveCondition]) -> Iterator[Finding]:

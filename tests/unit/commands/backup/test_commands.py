@@ -6,6 +6,7 @@ import json
 import shlex
 import subprocess
 import sys
+from contextlib import closing
 from pathlib import Path
 
 import pytest
@@ -20,6 +21,8 @@ from zetcd.commands.main import main
 from zetcd.commands.zetcdutl.files import open_snapshot
 from zetcd.core.etcd_snapshot import status_of
 from zetcd.errors import ExitCode
+from zetcd.messages.kv import PutRequest
+from zetcd.messages.lease import LeaseGrantRequest
 from zetcd.messages.state import (
     ActorStates,
     RaftActorState,
@@ -84,12 +87,10 @@ def test_what_is_mistyped_is_named(archive: Path, options: tuple[str, ...], told
     assert not target.exists()
 
 
-def test_of_several_clusters_one_is_named(archive: Path) -> None:
+def test_a_folder_without_data_is_passed_over(archive: Path) -> None:
     (archive / f"{7:016x}").mkdir()
     done = run("get", archive)
-    assert done.exit_code == ExitCode.FAILED
-    assert f"select one with --cluster\n  {7:016x}  nothing can be restored yet\n" in done.output
-    assert f"  {CLUSTER:016x}  revision 1 to " in done.output
+    assert (done.exit_code, f"{CLUSTER:016x}" in done.stderr) == (0, True)
     assert run("verify", archive, "--cluster", f"{CLUSTER:016X}").exit_code == 0
 
 
@@ -110,7 +111,7 @@ def test_zetcdutl_restores_too(archive: Path) -> None:
     command = [sys.executable, "-m", "zetcd.commands.zetcdutl.program", "restore", str(archive)]
     options = ["--to-revision", "5", "--data-dir", str(data), "-w", "json"]
     told = subprocess.run([*command, *options], capture_output=True, text=True, check=True).stdout
-    assert f"Restored revision 5 into {data}" in told
+    assert (json.loads(told)["revision"], data.is_dir()) == (5, True)
 
 
 def test_damage_has_its_exit_code(archive: Path) -> None:
@@ -144,6 +145,16 @@ def test_changes_and_keys_are_shown(archive: Path) -> None:
     assert txn.startswith("\nput -- ")
     assert txn.endswith("\n\n\n")
     assert txn.count("put -- ") == len(found)
+
+
+def test_a_transaction_skips_leased_keys(tmp_path: Path) -> None:
+    with closing(History(tmp_path / "member")) as history:
+        history.execute(LeaseGrantRequest(ttl=60, id=7))
+        history.execute(PutRequest(b"lock", b"held", lease=7))
+        history.execute(PutRequest(b"plain", b"value"))
+        base_archive(history, archive_of(tmp_path / "archive"))
+    done = run("get", tmp_path / "archive", "--txn")
+    assert (done.stdout.strip(), '"lock"' in done.stderr) == ('put -- "plain" "value"', True)
 
 
 def test_a_point_becomes_a_snapshot_file(archive: Path) -> None:

@@ -98,3 +98,22 @@ def test_a_suspect_folder_hides_no_second_cluster(own, latest, is_reported):
     found = findings(archives("a-1"), suspect, {})
     assert ("replaced-cluster-active" in [each.code for each in found]) == is_reported
     assert not any("backup choose" in each for each in commands(found))
+
+
+@pytest.mark.parametrize(
+    ("other", "is_asked"),
+    [
+        (archives("a-1", needs_choice=True), True),
+        (archives("a-1", silent_seconds=60), True),
+        ({}, True),
+        (archives("a-1"), False),
+        (archives("a-2", needs_choice=True), False),
+        (archives("a-1", needs_choice=True, is_suspect=True), False),
+        (archives("a-1", needs_choice=True, is_disputed=True), False),
+    ],
+)
+def test_a_note_asks_for_a_choice_if_the_archivers_agree(other, is_asked):
+    found = findings(archives("a-1", needs_choice=True), other, {})
+    notes = [each for each in found if each.code == "backup-unchosen"]
+    assert commands(notes) == ["zetcd backup choose ARCHIVE a-1"] * is_asked
+    assert all(each.severity == "note" for each in notes)

@@ -25,7 +25,6 @@ from zetcd.backup.repository import StoredArchive
 from zetcd.backup.run import ArchiverLoop
 from zetcd.backup.stores.directory import DirectoryStore
 from zetcd.commands.backup.options import ArchiveSource
-from zetcd.core.archive.manifests import HistoryRecord
 from zetcd.runtime.files.archive_hold import read_summary
 
 
@@ -55,12 +54,15 @@ def copy(tmp_path: Path, stored: StoredArchive):
 
 @pytest.mark.slow
 @pytest.mark.parametrize("later", [0, 2, 5, 9])
-def test_a_copy_that_replaces_its_original_is_what_a_restore_takes(place, copy, later) -> None:
+def test_a_copy_that_replaces_its_original_is_restored_once_it_is_chosen(
+    place, copy, later
+) -> None:
     original = copy().archive().write(b"abandoned", 5).archive().stop()
     members = [copy().write(b"later", later).archive() for _ in range(3)]
     for each in members:
         assert not each.stop().archive().is_disputed
-    assert len(folders(place)) == 2
+    assert (len(folders(place)), run("get", place).exit_code) == (2, 1)
+    run("choose", place, members[0].name)
     assert keys_in(place) == own_keys(members[0], place)
     assert len(keys_in(place) & own_keys(original, place)) == 3
     assert run("verify", place).exit_code == 0
@@ -100,15 +102,6 @@ def test_two_living_copies_need_a_choice(place, copy, before, after) -> None:
     assert clone.archive().is_disputed, "the choice does not hide a copy that still runs"
 
 
-def test_a_choice_among_clusters_names_the_flag_that_a_restore_needs(place, copy) -> None:
-    own = copy().archive()
-    assert "--cluster" not in run("choose", place, own.name).stdout
-    StoredArchive(DirectoryStore(place), CLUSTER + 1).records.claim(HistoryRecord("b" * 16, 1))
-    assert f"--cluster {CLUSTER:016x}" in run("choose", place, own.name).stdout
-    assert run("get", place).exit_code == 1
-    assert keys_in(place, "--cluster", f"{CLUSTER:016x}") == own_keys(own, place)
-
-
 def test_a_choice_holds_if_the_other_clock_was_ahead(place, copy, monkeypatch) -> None:
     original = copy().write(b"prod", 2).archive()
     clone = copy().write(b"staging", 4).archive()
@@ -140,13 +133,14 @@ def test_a_member_that_got_a_snapshot_continues_the_current_line(place, copy) ->
     new = copy().write(b"later", 200)
     new.log.release(new.log.checkpoint())
     assert new.archive().name == current.name
-    assert keys_in(place) == own_keys(new, place)
+    assert len(keys_in(place, "--cluster", current.name)) == new.key_count
 
 
 def test_a_restored_cluster_is_current_after_the_first_folder_was_removed(place, stored) -> None:
     for history in (0xA, 0xB, 0xC):
         with closing(Copy(place.with_name(str(history)), stored, history)) as each:
             assert not each.write(b"key", history).archive().is_disputed
+            run("choose", place, each.name)
             assert keys_in(place) == own_keys(each, place)
         if history == 0xB:
             shutil.rmtree(place / FIRST)

@@ -1,0 +1,108 @@
+"""Reads what `zetcd.core.archive.choice` needs to know about an archive's folders, and records choices.
+
+A recovered cluster has no folder until it has a leader. A recovery that replaces a cluster therefore only leaves a file
+beside the new log, and the archiver records the choice once it has begun the folder.
+"""
+
+import time
+from collections.abc import Iterable
+from contextlib import suppress
+from pathlib import Path
+
+import structlog
+
+from zetcd.backup.repository import StoredArchive
+from zetcd.common.presence import exists
+from zetcd.core.archive.choice import TAKE_OVER_NAME, Folder, default_folder, ends_of
+from zetcd.core.archive.cover import Contents
+from zetcd.core.archive.lines import chosen_name, next_rank
+from zetcd.core.archive.manifests import ChoiceRecord
+from zetcd.core.archive.object_names import exact_name_of, parse_folder
+from zetcd.errors import DataDirMismatch, ZetcdError
+from zetcd.offline.owner import as_owner_of
+from zetcd.runtime.files.durable import FILE_MODE, OSFileSystem
+
+
+def read_folder(archive: StoredArchive) -> Folder:
+    """Read where a folder ends, and whether it was chosen. No key is needed."""
+    lineage, contents = archive.lineage(), archive.recent_contents()
+    log_end = contents.newest.last if contents.newest else 0
+    last_entry = max([log_end, *(each.index for each in contents.bases)])
+    record = archive.records.choice(chosen_name(lineage.chosen_rank)) if lineage.is_chosen else None
+    return Folder(
+        exact_name_of(archive.name),
+        lineage,
+        last_entry,
+        _time_of_end(archive, contents, last_entry) or archive.time_of(log_end, contents),
+        record.ends if record else None,
+    )
+
+
+def _time_of_end(archive: StoredArchive, contents: Contents, index: int) -> int:
+    if wall_ms := archive.time_of(index, contents):
+        return wall_ms
+    # Uploading the same state again is not a change.
+    copies = archive.records.manifests(each for each in contents.bases if each.index == index)
+    return min((each.state_ms for each in copies.values()), default=0)
+
+
+def choose(archive: StoredArchive, folders: Iterable[StoredArchive]) -> None:
+    """Make a folder the default among ``folders``, which also ends any dispute between copies of a cluster."""
+    others = _readable(each for each in folders if each.name != archive.name)
+    # 0.13.0 reads only the rank, and trusts it if no other folder has a later time.
+    wall_ms = max([time.time_ns() // 1_000_000, *(each.changed_ms for each in others)])
+    rank = next_rank([*archive.lineages(), *(each.lineage for each in others)], wall_ms)
+    archive.records.put_choice(chosen_name(rank), ChoiceRecord(ends_of(others)))
+
+
+def _readable(folders: Iterable[StoredArchive]) -> list[Folder]:
+    """Skip the folders that cannot be read. They overtake a choice for those who can read them."""
+    found = []
+    for each in folders:
+        with suppress(PermissionError, ZetcdError):
+            found.append(read_folder(each))
+    return found
+
+
+def folders_beside(archive: StoredArchive) -> list[StoredArchive]:
+    """Return the folders that an archiver can find, including its own."""
+    try:
+        names = list(filter(None, map(parse_folder, archive.store.folders())))
+    except PermissionError:
+        names = [(archive.cluster_id, each.suffix) for each in archive.lineages()]
+    return [StoredArchive(archive.store, cluster, history=suffix) for cluster, suffix in names]
+
+
+def needs_choice(archive: StoredArchive, folders: Iterable[StoredArchive]) -> bool:
+    """Return whether a folder has data, but is not the default among ``folders``."""
+    if not (others := _readable(each for each in folders if each.name != archive.name)):
+        return False
+    own = read_folder(archive)
+    return own.last_entry > 0 and default_folder([own, *others]).default != own.name
+
+
+def request_take_over(wal_dir: Path) -> None:
+    """Tell a member's archiver that its cluster replaces those in the archive.
+
+    Raises:
+        DataDirMismatch: the directory has no log.
+    """
+    log = min(wal_dir.glob("*.wal"), default=None)
+    if log is None:
+        raise DataDirMismatch(f"{wal_dir} contains no log: restore or force the member first")
+    with as_owner_of(log):
+        (wal_dir / TAKE_OVER_NAME).touch(FILE_MODE)
+    OSFileSystem().sync_directory(str(wal_dir))
+
+
+def take_over(archive: StoredArchive, wal_dir: Path) -> None:
+    """Choose an archiver's folder if `request_take_over` has asked for that."""
+    request = wal_dir / TAKE_OVER_NAME
+    if not exists(request):
+        return
+    lineage = archive.lineage()
+    # A member that starts late, or a copy of its disk, must not overrule what has happened since the recovery.
+    if not lineage.is_chosen and not lineage.fork_index:
+        choose(archive, folders_beside(archive))
+        structlog.get_logger().info("restores now default to this folder", folder=archive.name)
+    request.unlink()
