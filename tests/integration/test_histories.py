@@ -14,6 +14,7 @@ from tests.integration.lost_disks import is_recovering, keys, put
 from tests.unit.core.etcd_snapshot.stores import exported, sample
 from zetcd.client import Client
 from zetcd.commands.zetcdutl.main import run
+from zetcd.config.loading import contains_log
 from zetcd.errors import ExitCode, ZetcdError
 from zetcd.runtime.files.durable import OSFileSystem
 from zetcd.runtime.files.history_file import read_history
@@ -68,6 +69,32 @@ def test_members_come_back_empty_with_the_settings_of_their_first_start(tmp_path
         assert history != 0
         assert [history_of(each) for each in cluster.nodes] == [history] * 3
         assert_same_history(cluster)
+
+
+def test_a_restored_founder_without_its_disk_founds_nothing_and_is_told_how_to_rejoin(
+    tmp_path: Path,
+) -> None:
+    file = tmp_path / "backup.db"
+    file.write_bytes(exported(sample()))
+    cluster = Cluster(tmp_path, size=1)
+    (first,) = cluster.nodes
+    options = [f"--data-dir={first.data_dir}", f"--name={first.name}", "--skip-hash-check"]
+    options += [f"--initial-cluster={first.config.initial_cluster}", "--initial-cluster-token=new"]
+    options += [f"--initial-advertise-peer-urls={first.peer_url}"]
+    assert run(["snapshot", "restore", str(file), *options]) == 0
+    with cluster:
+        add(cluster, "second")
+        put(first, b"a")
+        lose_disk(first, _PATIENT)
+        code, said = first.run_refused()
+        assert (code, contains_log(first.config.wal_dir)) == (ExitCode.DATA_DIR, False)
+        state, listed = re.search(
+            r"initial-cluster-state=(\S+) initial-cluster=(\S+)", said
+        ).groups()
+        first.write_config(listed, f'initial-cluster-state = "{state}"')
+        first.start_serving()
+        with Client(first.endpoint, timeout=20.0) as client:
+            assert client.get(b"a").count == 1
 
 
 def test_a_second_founding_stops_at_the_first_contact_until_a_person_decides(

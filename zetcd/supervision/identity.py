@@ -5,7 +5,8 @@
   the running cluster.
 - After `zetcd recover` has moved the node's data aside, the identity is always fetched from the running cluster.
 - If ``initial-cluster-state`` is "new", the node waits up to ``founding-wait`` for a running cluster that lists it as a
-  member. If there is none, the identity is derived from the configuration.
+  member. If there is none, the identity is derived from the configuration. The node refuses to start instead if another
+  cluster lists its address.
 
 As in etcd, the ``initial-…`` settings only take effect on the first start. If the state is ``"new"`` and these settings
 do not match the identity in the log, a warning is logged, since the node may be using the wrong data directory.
@@ -72,6 +73,7 @@ def resolve_identity(config: Config, stop: int, ask: QueryMembers | None = None)
 
     Raises:
         CannotJoin: no running cluster accepted this node.
+        ForeignHistory: the node has no log, and a cluster with another token lists its address.
         WalCorruption: the log was written by a newer release.
         ConfigError: the node was restored as a cluster of one by default, but the configuration lists others.
     """

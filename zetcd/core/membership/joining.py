@@ -7,6 +7,9 @@ version, which is the lowest version among the members, or the next minor versio
 followed by a suggested fix.
 
 Some members may be lagging, so the response with the highest applied index is used.
+
+A founder without a log reads the same lists. It joins its own cluster, and founds none while another that has served
+lists its address, because that cluster's clients would then reach an empty store.
 """
 
 from __future__ import annotations
@@ -18,8 +21,8 @@ from zetcd.common.scalars import NodeID
 from zetcd.common.shell_text import shell_word
 from zetcd.common.version import API_VERSION, minor_of
 from zetcd.config.membership_id import member_id_of
-from zetcd.config.urls import PEER_SCHEMES, HostPort, parse_url
-from zetcd.errors import CannotJoin
+from zetcd.config.urls import PEER_SCHEMES, HostPort, format_initial_cluster, parse_url
+from zetcd.errors import CannotJoin, ForeignHistory
 from zetcd.messages.cluster import Member
 from zetcd.messages.node import MembersResponse
 
@@ -105,9 +108,44 @@ def is_own_cluster(response: MembersResponse, cluster_id: int, token: str) -> bo
         cluster_id: The id that a new cluster would have if it were bootstrapped from this node's configuration.
         token: This node's ``initial-cluster-token``. A different token indicates a different cluster.
     """
-    has_served = any(each.client_urls or each.native_urls for each in response.members)
     has_token = any(each.id == member_id_of(each.peer_urls, token) for each in response.members)
-    return has_served and (response.cluster_id == cluster_id or has_token)
+    return _has_served(response) and (response.cluster_id == cluster_id or has_token)
+
+
+def _has_served(response: MembersResponse) -> bool:
+    return any(each.client_urls or each.native_urls for each in response.members)
+
+
+def founding_refusal(
+    responses: Iterable[MembersResponse], joining: JoinConfig, addresses: Addresses = NO_ADDRESSES
+) -> ForeignHistory | None:
+    """Return why this node must not found a cluster, or None if no cluster that has served lists its address.
+
+    The address alone does not show that the node belongs to that cluster, so a person must decide whether it joins.
+    """
+    own = _places(joining.peer_urls, addresses)
+    for response in sorted(filter(_has_served, responses), key=lambda each: -each.applied_index):
+        for entry in response.members:
+            if own & _places(entry.peer_urls, addresses):
+                return ForeignHistory(_listed_text(response, entry, joining))
+    return None
+
+
+def _places(urls: Iterable[str], addresses: Addresses) -> set[tuple[str, int]]:
+    return {(host, port) for url in urls for _, host, port in _endpoints(url, addresses)}
+
+
+def _listed_text(response: MembersResponse, entry: Member, joining: JoinConfig) -> str:
+    others = {each.name: each.peer_urls for each in response.members if each.name and each != entry}
+    listed = shell_word(format_initial_cluster(others | {joining.name: joining.peer_urls}))
+    return (
+        f"this member has no data, and cluster {response.cluster_id:x}, which has served, lists "
+        f"{','.join(entry.peer_urls)} as its member {entry.id:x}. That cluster was restored or founded with another "
+        "initial-cluster-token, so this member neither joins it nor founds an empty cluster beside it. If this "
+        "member's disk is not mounted, mount it. To join that cluster, start with initial-cluster-state=existing "
+        f"initial-cluster={listed} ; to found a new one, first stop that cluster, or run this against it: "
+        f"zetcdctl member remove {entry.id:x}"
+    )
 
 
 def _add_instructions(response: MembersResponse, joining: JoinConfig) -> str:

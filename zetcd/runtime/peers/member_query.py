@@ -18,6 +18,7 @@ import zmq
 from zetcd.common.name_lookup import NameLookups
 from zetcd.common.scalars import NodeID
 from zetcd.core.membership import AddressBook, JoinConfig, JoinIdentity, identify, names_in
+from zetcd.core.membership.joining import founding_refusal
 from zetcd.core.membership.versions import too_old
 from zetcd.errors import CannotJoin
 from zetcd.messages.base import Message
@@ -92,7 +93,8 @@ def find_cluster(
 ) -> JoinIdentity | None:
     """Check whether this node's cluster is already running, and if so, return the node's identity.
 
-    This function is used by initial members that start without a log. It returns None if no member responds.
+    This function is used by initial members that start without a log. It returns None if the member may found a
+    cluster.
 
     Args:
         joining: This node's cluster settings.
@@ -102,6 +104,8 @@ def find_cluster(
         routes: How to connect to other members.
 
     Raises:
+        ForeignHistory: another cluster that has served lists this node's address.
+        CannotJoin: the node's own cluster lists it but does not accept it, or a member calls it but does not respond.
         PortInUse: another process is already listening on one of the URLs.
     """
     with _listening(joining, listen_urls, routes) as queries:
@@ -142,8 +146,9 @@ class _MemberQueries:
         self._responses: dict[NodeID, MembersResponse] = {}
         #: The responders whose release is too old. They still prove that the cluster exists.
         self._too_old: set[NodeID] = set()
-        #: The members of an existing cluster that already have this node in their member list.
-        self._introduced: set[NodeID] = set()
+        #: The members of an existing cluster that already have this node in their member list, and when each last
+        #: said so.
+        self._introduced: dict[NodeID, float] = {}
         #: The peer URLs of other nodes that are also querying for the member list.
         self._requesters: set[tuple[str, ...]] = set()
 
@@ -210,16 +215,39 @@ class _MemberQueries:
             self._query_all(_BOOTSTRAP_INTERVAL_SECONDS)
             responses = [each for each in self._responses.values() if is_own(each)]
             if responses:
-                try:
+                with suppress(CannotJoin):
                     return identify(responses, self._joining, self._names.known)
-                except CannotJoin:
-                    self._look_up_names()
+            if self._responses:
+                self._look_up_names()
+            refusal = founding_refusal(self._responses.values(), self._joining, self._names.known)
+            if refusal is not None:
+                # The node's own cluster may list it too, and gets time to connect.
+                until = min(until, time.monotonic() + self._routes.times.first_connect)
             if time.monotonic() >= until + self._extra_wait_seconds(has_answers=bool(responses)):
-                return None
+                break
+        if founding_refusal(responses, self._joining, self._names.known) is not None:
+            # The token is right, so this raises the real cause, such as a version that does not fit.
+            return identify(responses, self._joining, self._names.known)
+        if refusal is not None:
+            raise refusal
+        self._refuse_if_called()
+        return None
+
+    def _refuse_if_called(self) -> None:
+        """Raise `CannotJoin` if a running member still takes this node for its peer, but has sent no member list."""
+        since = time.monotonic() - self._routes.times.first_connect
+        for sender, called_at in self._introduced.items():
+            if sender not in self._responses and called_at >= since:
+                asked = ", ".join(urls[0] for urls in self._query_urls.values())
+                raise CannotJoin(
+                    f"this member has no data, and member {sender:x} of a running cluster calls it as its peer, but "
+                    f"does not respond to it. To rejoin that cluster, check that this member can resolve and reach "
+                    f"{asked}, and start it again. To found a new one, first stop that cluster"
+                )
 
     def _extra_wait_seconds(self, *, has_answers: bool) -> float:
         """Return the extra time that a bootstrapping member waits when the cluster seems to be running already."""
-        if self._introduced - self._responses.keys():
+        if self._introduced.keys() - self._responses.keys():
             return self._routes.times.exchange
         return (
             self._routes.times.first_connect if has_answers or self._is_response_pending() else 0.0
@@ -290,7 +318,7 @@ class _MemberQueries:
         elif isinstance(message, PeerIntroduction) and message.peer_urls:
             has_begun = message.greeting is None or message.greeting.has_begun
             if has_begun and len(self._introduced) < _INTRODUCED_MAX:
-                self._introduced.add(message.sender)
+                self._introduced[message.sender] = time.monotonic()
                 self._add_query_target((*message.peer_urls, *message.logged_urls))
 
     def _add_query_target(self, urls: Sequence[str]) -> None:

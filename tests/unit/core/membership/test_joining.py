@@ -6,7 +6,12 @@ import pytest
 
 from zetcd.config.membership_id import member_id_of
 from zetcd.core.membership import JoinConfig, identify
-from zetcd.core.membership.joining import are_same_endpoints, is_own_cluster, names_in
+from zetcd.core.membership.joining import (
+    are_same_endpoints,
+    founding_refusal,
+    is_own_cluster,
+    names_in,
+)
 from zetcd.errors import CannotJoin
 from zetcd.messages.cluster import Member
 from zetcd.messages.node import MembersResponse
@@ -65,6 +70,26 @@ def test_a_founder_joins_only_a_cluster_that_has_served_and_has_its_token() -> N
     assert is_own_cluster(answer(serving), 0xC, "another")
     assert not is_own_cluster(answer(serving), 0xD, "another")
     assert not is_own_cluster(answer(waiting), 0xC, "token")
+
+
+@pytest.mark.parametrize(
+    ("url", "client_urls", "is_refused"),
+    [
+        ("tcp://b.test:2", ("http://h:9",), True),
+        ("http://10.0.0.2:2", ("http://h:9",), True),
+        ("tcp://b.test:3", ("http://h:9",), False),
+        ("tcp://a.test:2", ("http://h:9",), False),
+        ("tcp://b.test:2", (), False),
+    ],
+    ids=["same URL", "same place", "other port", "other host", "has not served"],
+)
+def test_a_founder_is_refused_if_a_cluster_that_has_served_lists_its_address(
+    url: str, client_urls: tuple[str, ...], *, is_refused: bool
+) -> None:
+    listed = answer(Member(1, "a", ("tcp://h:1",), client_urls), Member(7, "", (url, "tcp://h:7")))
+    refusal = founding_refusal([listed], JoinConfig.of("b", {"b": ("tcp://b.test:2",)}), ADDRESSES)
+    assert (refusal is not None) == is_refused
+    assert refusal is None or "=a=tcp://h:1,b=tcp://b.test:2 " in refusal.detail
 
 
 def test_members_of_two_clusters_are_none() -> None:

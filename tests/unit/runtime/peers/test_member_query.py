@@ -13,12 +13,13 @@ import zmq
 from tests.unit.runtime.peers.addresses import free_url
 from tests.wording import mentions
 from zetcd.core.membership import JoinConfig
-from zetcd.errors import CannotJoin, PortInUse
+from zetcd.errors import CannotJoin, ForeignHistory, PortInUse
 from zetcd.messages.cluster import Member
 from zetcd.messages.codec import UnionDecoder, encode
-from zetcd.messages.node import MembersQuery, MembersResponse, PeerJoin
-from zetcd.runtime.peers.links import KIND_JOIN, ZmqPeerLinks
-from zetcd.runtime.peers.member_query import query_identity
+from zetcd.messages.node import MembersQuery, MembersResponse, PeerIntroduction, PeerJoin
+from zetcd.messages.raft import Greeting, History
+from zetcd.runtime.peers.links import KIND_CONTROL, KIND_JOIN, ZmqPeerLinks
+from zetcd.runtime.peers.member_query import find_cluster, query_identity
 
 Respond = Callable[[MembersQuery], MembersResponse | bytes | None]
 
@@ -45,6 +46,12 @@ class PlayedMember:
         self._thread.join()
         self._links.close()
         self._context.destroy(linger=0)
+
+    def introduce(self, url: str) -> None:
+        """Call ``url`` as a member of a cluster that has begun. Only `Respond` may do this."""
+        greeting = Greeting(1, 7, 0, History(), 1, has_begun=True, lists_receiver=True)
+        body = encode(PeerIntroduction(1, (self.url,), greeting=greeting))
+        self._links.send_once((url,), 7, body, kind=KIND_CONTROL)
 
     def _serve(self) -> None:
         decode = UnionDecoder(PeerJoin).decode
@@ -169,3 +176,47 @@ def test_names_and_addresses_are_the_same_when_they_lead_to_the_same() -> None:
     with PlayedMember(1, respond) as member:
         cluster = {"a": (member.url.replace("127.0.0.1", "localhost"),), "b": (named,)}
         assert query_identity(JoinConfig.of("b", cluster), (own,))[:2] == (0xC, 7)
+
+
+def _look_as_founder(member: PlayedMember, own: str, *, is_own: bool = False) -> object:
+    joining = JoinConfig.of("b", {"a": (member.url,), "b": (own,)})
+    return find_cluster(joining, (own,), lambda _: is_own, seconds=1.0)
+
+
+@pytest.mark.slow
+@pytest.mark.parametrize(
+    ("is_own", "error", "cause"),
+    [(False, ForeignHistory, "member remove 7"), (True, CannotJoin, "serve 9.0.0")],
+)
+def test_a_founder_that_is_listed_but_cannot_join_is_refused(is_own, error, cause) -> None:
+    own = free_url()
+
+    def respond(_query: MembersQuery) -> MembersResponse:
+        served = Member(1, "a", (member.url,), ("http://h:1",))
+        listed = Member(7, "b", (own.replace("127.0.0.1", "localhost"),))
+        return MembersResponse(0xC, 1, 9, (served, listed), "9.0.0")
+
+    with PlayedMember(1, respond) as member, pytest.raises(error, match=cause):
+        _look_as_founder(member, own, is_own=is_own)
+
+
+@pytest.mark.slow
+def test_a_cluster_that_calls_a_founder_but_lists_other_addresses_does_not_stop_it() -> None:
+    own = free_url()
+
+    def respond(_query: MembersQuery) -> MembersResponse:
+        member.introduce(own)
+        return MembersResponse(0xC, 1, 9, (Member(1, "a", (member.url,), ("http://h:1",)),))
+
+    with PlayedMember(1, respond) as member:
+        assert _look_as_founder(member, own) is None
+
+
+@pytest.mark.slow
+def test_a_founder_that_is_called_but_gets_no_response_is_refused() -> None:
+    own = free_url()
+    with (
+        PlayedMember(1, lambda _: member.introduce(own)) as member,
+        pytest.raises(CannotJoin, match=member.url),
+    ):
+        _look_as_founder(member, own)
