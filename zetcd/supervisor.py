@@ -14,6 +14,7 @@ from __future__ import annotations
 import os
 import signal
 import time
+from collections.abc import Callable
 from pathlib import Path
 from typing import Final
 
@@ -138,6 +139,7 @@ class Supervisor:
         signals: int,
         started_at: float,
         notify_socket: str = "",
+        on_first_leader: Callable[[], object],
     ) -> None:
         """Initialize the supervisor. No actors are started until `run` is called.
 
@@ -150,6 +152,7 @@ class Supervisor:
             signals: the file descriptor provided by `stop_signals`.
             started_at: when the configuration was read, according to ``clock``.
             notify_socket: the service manager's notification socket, or an empty string if there is none.
+            on_first_leader: called once, when the node first learns of a leader. It must not block.
         """
         now = clock.now()
         self._config = config
@@ -159,6 +162,8 @@ class Supervisor:
         self._data = data
         self._signals = signals
         self._notify_socket = notify_socket
+        self._on_first_leader = on_first_leader
+        self._has_had_leader = False
         self._addresses = actor_addresses(config)
         self._started_at = started_at
         self._policy = RestartPolicy(config.supervisor, self._addresses, now)
@@ -340,6 +345,9 @@ class Supervisor:
     def _on_leader(self, info: LeaderInfo) -> None:
         self._leader = info
         telemetry.set_term(info.term)
+        if info.leader and not self._has_had_leader:
+            self._has_had_leader = True
+            self._on_first_leader()
 
     def _on_view(self, view: ClusterView) -> None:
         self._view = view

@@ -81,6 +81,9 @@ def start(name: str) -> int:
         while process.poll() is None:
             try:
                 if b"READY=1" in notified.recv(4096):
+                    # The only such line runs as root, and may fail.
+                    after = service.get("ExecStartPost", "-+true").removeprefix("-+")
+                    subprocess.run(shlex.split(after), cwd="/", check=False)
                     return 0
             except TimeoutError:
                 continue

@@ -104,7 +104,7 @@ def test_systemd_understands_the_units(tmp_path: Path) -> None:
         text = (DEPLOY / unit).read_text()
         # Replace the unit's executable, because it is only installed on the target machines.
         (tmp_path / unit).write_text(
-            re.sub(r"^ExecStart=\S+", "ExecStart=/bin/true", text, flags=re.MULTILINE)
+            re.sub(r"^(ExecStart\w*=[-+]*)\S+", r"\1/bin/true", text, flags=re.MULTILINE)
         )
     units = [str(each) for each in sorted(tmp_path.iterdir())]
     done = subprocess.run(

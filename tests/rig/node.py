@@ -27,6 +27,7 @@ from zetcd.client import Client
 from zetcd.config import Config, load_config
 from zetcd.errors import ZetcdError
 from zetcd.runtime.files.runtime_directory import remove_runtime_dir
+from zetcd.runtime.files.served import record_path
 from zetcd.runtime.lmdb.memory_directory import remove_orphans
 from zetcd.supervision.node_status import ActorStatus, NodeStatus
 from zetcd.supervision.status_query import query_status
@@ -252,8 +253,9 @@ initial-cluster = "{initial_cluster}"
         self.is_frozen = False
 
     def wipe(self) -> None:
-        """Replace the disk of a node that is not running with an empty one."""
+        """Replace the disk of a node that is not running with an empty one, and let the node start on it."""
         shutil.rmtree(self.data_dir, ignore_errors=True)
+        record_path(self.config_path).unlink(missing_ok=True)
 
     def wait_exit(self, processes: Sequence[psutil.Process]) -> int:
         """Wait for the supervisor and all ``processes`` to exit, and return the supervisor's exit code."""

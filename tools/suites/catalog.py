@@ -128,8 +128,8 @@ SECTIONS = {
         ),
         "test-recovery": Entry(
             "DEV BUILD",
-            "move three systemd hosts in namespaces to another subnet, restore them from disk images and run both "
-            "drills, as root",
+            "move three systemd hosts in namespaces to another subnet, restore them from disk images, run both "
+            "drills, and start the unit without its disk, as root",
         ),
         "test-setup": Entry(
             "DEV BUILD",

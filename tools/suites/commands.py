@@ -206,7 +206,9 @@ def _faults() -> dict[str, str | list[str]]:
             ),
         ],
         "test-sources": _sources(),
-        "test-recovery": pytest("-xv -m systemd tests/manual/test_{recovery,drills}.py"),
+        "test-recovery": pytest(
+            "-xv -m systemd tests/manual/test_{recovery,drills,missing_disk}.py"
+        ),
         "test-setup": pytest(
             "-xv -m systemd tests/manual/test_{setup,standby,sequences,playbooks}.py"
         ),

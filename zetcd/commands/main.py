@@ -32,6 +32,7 @@ lazy from zetcd.config import Config, config_from_table, load_config
 lazy from zetcd.config.certificate_checks import unchecked_listeners
 lazy from zetcd.config.warnings import config_warnings, forwarded_peer_ports
 lazy from zetcd.runtime.files.key_text import encoding_problems
+lazy from zetcd.runtime.files.served import record_place
 lazy from zetcd.runtime.files.unlisted import unlisted_problems
 lazy from zetcd.runtime.tls.certificates import check_local_files, check_revocation_lists
 
@@ -124,7 +125,11 @@ def supervise(config_file: Path | None, name: str | None, data_dir: str | None) 
         import_now(run_node)
     notify_socket = os.environ.get("NOTIFY_SOCKET", "")
     ending = run_node(
-        config, notify_socket=notify_socket, warnings=warnings, configured_at=configured_at
+        config,
+        notify_socket=notify_socket,
+        warnings=warnings,
+        configured_at=configured_at,
+        file=config_file,
     )
     sys.exit(ending.code)
 
@@ -197,7 +202,7 @@ def keys(names: tuple[str, ...], directory: Path) -> None:
 
 @main.group()
 def config() -> None:
-    """Check configuration files."""
+    """Check configuration files, and record that they have served."""
 
 
 @config.command()
@@ -225,6 +230,22 @@ def check(config_file: Path, *, show: bool) -> None:
     result = f"valid, with {count} warning{'s' * (count > 1)}" if count else "no problems found"
     # TOML is UTF-8 in every locale.
     click.echo(found.to_toml(is_whole=True).encode() if show else f"{config_file}: {result}")
+
+
+@config.command()
+@click.argument("config_file", type=_FILE)
+def record(config_file: Path) -> None:
+    """Record in CONFIG_FILE.served where the member keeps its data.
+
+    With that record, a member whose disk is lost or not mounted refuses to found an empty cluster. A member writes it
+    by itself if it may. Otherwise, run this command as root once the member is ready, as deploy/zetcd.service does.
+    """
+    try:
+        record_place(config_file, _load(config_file, {}))
+    except OSError as error:
+        raise click.ClickException(
+            f"cannot record that {config_file} has served: {error}"
+        ) from None
 
 
 @main.command()

@@ -11,6 +11,7 @@ A node refuses to run under `python -O`, because it relies on assertions to prot
 
 from __future__ import annotations
 
+import errno
 import os
 import secrets
 import signal
@@ -37,6 +38,7 @@ from zetcd.runtime.clock import SystemClock
 from zetcd.runtime.files.background import in_background, keep_threads, run_concurrently
 from zetcd.runtime.files.etcd_files import refuse_etcd_data
 from zetcd.runtime.files.given_directories import prepare_directory
+from zetcd.runtime.files.import_source import forget_sources, refuse_outdated_import
 from zetcd.runtime.files.runtime_directory import (
     DataDirectory,
     clear_fallback_sockets,
@@ -44,6 +46,7 @@ from zetcd.runtime.files.runtime_directory import (
     remove_runtime_dir,
     socket_directory,
 )
+from zetcd.runtime.files.served import record_place
 from zetcd.runtime.files.stamps import (
     MemberDirectories,
     is_overwritten,
@@ -105,6 +108,14 @@ class NodeExit(NamedTuple):
     signal: signal.Signals | None
 
 
+class _Launch(NamedTuple):
+    """How a node was started. See `run_node`."""
+
+    began: float
+    notify_socket: str
+    file: Path | None
+
+
 #: The program that runs the standard zetcd actors.
 ACTORS: Final = ActorProgram(run_actor, tuple(MODULES.values()))
 
@@ -134,6 +145,7 @@ def run_node(  # noqa: PLR0913 - all but the first are optional
     prepare: Callable[[Config], None] | None = None,
     warnings: Sequence[Problem] = (),
     configured_at: float = 0.0,
+    file: Path | None = None,
 ) -> NodeExit:
     """Run a node until it stops. Return its exit code and the signal that stopped it, if any.
 
@@ -145,9 +157,10 @@ def run_node(  # noqa: PLR0913 - all but the first are optional
         prepare: a callback that is passed the configuration before the node opens any of its resources.
         warnings: additional warnings to log along with the configuration warnings.
         configured_at: the uptime's start on the monotonic clock, just before ``config`` was read. 0 means now.
+        file: the TOML file that ``config`` was read from, if any.
     """
     require_asserts()
-    began = configured_at or time.monotonic()
+    launch = _Launch(configured_at or time.monotonic(), notify_socket, file)
     try:
         telemetry.configure(config, actor="supervisor-0")
         log = telemetry.get_logger()
@@ -178,7 +191,7 @@ def run_node(  # noqa: PLR0913 - all but the first are optional
             _raise_descriptor_limit(config)
             if prepare is not None:
                 prepare(config)
-            ending = _supervise(config, program, signals, began, notify_socket)
+            ending = _supervise(config, program, signals, launch)
     except ZetcdError as error:
         ending = NodeExit(exit_code_of(error), None)
         log.error("cannot start", error=cause_of(error), exit_code=int(ending.code))
@@ -232,12 +245,11 @@ def _log_start(config: Config, warnings: Sequence[Problem]) -> None:
         )
 
 
-def _supervise(
-    config: Config, program: ActorProgram, signals: int, began: float, notify_socket: str
-) -> NodeExit:
+def _supervise(config: Config, program: ActorProgram, signals: int, launch: _Launch) -> NodeExit:
     is_initialized = contains_log(config.wal_dir)
     telemetry.log_as_etcd(config, etcd_lines.starting(config, is_initialized=is_initialized))
     refuse_etcd_data(config)
+    refuse_outdated_import(Path(config.data_dir))
     data = _lock_data_directory(config, signals)
     if isinstance(data, NodeExit):
         return data
@@ -254,15 +266,13 @@ def _supervise(
     native_keys(config)
     with with_tunnel(with_certificates(config)) as prepared:
         _check_listening(prepared)
-        known = resolve_identity(prepared, signals)
+        known = resolve_identity(prepared, signals, file=launch.file)
         if known is None:
             data.close()
             return NodeExit(ExitCode.OK, next(iter(received_signals(signals)), None))
         known = replace(known, start_id=secrets.randbits(64))
         with with_memory_directory(known) as placed:
-            return _run(
-                placed, program, data, signals=signals, began=began, notify_socket=notify_socket
-            )
+            return _run(placed, program, data, signals, launch)
 
 
 def _lock_data_directory(config: Config, signals: int) -> DataDirectory | NodeExit:
@@ -313,14 +323,22 @@ def _check_listening(config: Config) -> None:
     )
 
 
+def _note_service(config: Config, file: Path | None) -> None:
+    """Update the evidence for later starts, now that the member is part of a working cluster."""
+    try:
+        forget_sources(Path(config.data_dir))
+        if file is not None:
+            record_place(file, config)
+    except OSError as error:
+        # Many configuration files are read-only on purpose. Root writes the record for deploy/zetcd.service.
+        if error.errno not in (errno.EACCES, errno.EPERM, errno.EROFS):
+            telemetry.get_logger().warning(
+                "cannot record that this member has served", error=str(error)
+            )
+
+
 def _run(
-    config: Config,
-    program: ActorProgram,
-    data: DataDirectory,
-    *,
-    signals: int,
-    began: float,
-    notify_socket: str,
+    config: Config, program: ActorProgram, data: DataDirectory, signals: int, launch: _Launch
 ) -> NodeExit:
     with run_concurrently(lambda: stamp_start(_parts(config))):
         clear_sockets(Path(config.pipe_dir()))
@@ -345,8 +363,9 @@ def _run(
             context=context,
             clock=SystemClock(),
             signals=signals,
-            started_at=began,
-            notify_socket=notify_socket,
+            started_at=launch.began,
+            notify_socket=launch.notify_socket,
+            on_first_leader=lambda: in_background(lambda: _note_service(config, launch.file)),
         )
         ending = NodeExit(supervisor.run(), supervisor.stop_signal)
         return ending

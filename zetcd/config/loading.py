@@ -127,8 +127,8 @@ def load_config(path: Path | str | None = None, *, checks_place: bool = False) -
 def refuse_wrong_place(file: Path, table: Mapping[str, object], default_data_dir: str) -> None:
     """Raise `ConfigError` if a relative path finds a member from the file's directory, but not from the working one."""
     problems = []
-    for key, default, has_member in (
-        ("data-dir", default_data_dir, _has_member),
+    for key, default, is_used in (
+        ("data-dir", default_data_dir, has_member),
         ("wal-dir", "", contains_log),
     ):
         written = str(table.get(key) or default)
@@ -138,7 +138,7 @@ def refuse_wrong_place(file: Path, table: Mapping[str, object], default_data_dir
             here, there = str(Path(written).absolute()), str(home / written)
             # An unreadable directory proves nothing.
             with suppress(ConfigError, OSError):
-                if has_member(there) and not has_member(here):
+                if is_used(there) and not is_used(here):
                     why = f"is relative to the working directory, and {here} has no member, but {there} has one"
                     mend = (
                         f"to use that member, first run: cd {shlex.quote(str(home))} ; or set {key} to "
@@ -150,7 +150,7 @@ def refuse_wrong_place(file: Path, table: Mapping[str, object], default_data_dir
         raise ConfigError(problems=problems, source=str(file))
 
 
-def _has_member(data_dir: str) -> bool:
+def has_member(data_dir: str) -> bool:
     """Return whether a data directory has a member's files, those of etcd, or those that a recovery has moved aside."""
     path = Path(data_dir)
     return (

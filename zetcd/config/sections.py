@@ -7,6 +7,7 @@ key ends in ``-seconds``, and as strings such as ``"5m"`` if etcd has a duration
 from __future__ import annotations
 
 from dataclasses import dataclass
+from datetime import UTC, datetime
 from typing import Final
 
 from zetcd.config.rules import setting
@@ -80,6 +81,11 @@ class RaftConfig:
     #: Nice value of the raft and peer-tls processes. A negative value raises their scheduling priority, if the system
     #: permits.
     nice: int = setting(-5, "niceness", low=-20, high=19)
+
+    def is_founding_over(self) -> bool:
+        """Return whether ``founding-until`` has passed."""
+        until = self.founding_until
+        return bool(until) and datetime.fromisoformat(until) <= datetime.now(UTC)
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)

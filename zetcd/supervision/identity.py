@@ -6,7 +6,8 @@
 - After `zetcd recover` has moved the node's data aside, the identity is always fetched from the running cluster.
 - If ``initial-cluster-state`` is "new", the node waits up to ``founding-wait`` for a running cluster that lists it as a
   member. If there is none, the identity is derived from the configuration. The node refuses to start instead if another
-  cluster lists its address.
+  cluster lists its address, or if its configuration file has served from data that is now missing
+  (`zetcd.runtime.files.served`).
 
 As in etcd, the ``initial-…`` settings only take effect on the first start. If the state is ``"new"`` and these settings
 do not match the identity in the log, a warning is logged, since the node may be using the wrong data directory.
@@ -25,7 +26,6 @@ import traceback
 from collections.abc import Callable
 from contextlib import closing, suppress
 from dataclasses import replace
-from datetime import UTC, datetime
 from pathlib import Path
 from typing import Final, NoReturn
 
@@ -45,6 +45,7 @@ from zetcd.errors import CannotJoin, ConfigError, Problem, WalCorruption, ZetcdE
 from zetcd.messages.codec import decoder_of, encode
 from zetcd.runtime.files.damaged_files import BEFORE_RECOVERY_NAME, has_newer_format
 from zetcd.runtime.files.durable import OSFileSystem, ReadFailed
+from zetcd.runtime.files.served import founding_objection
 from zetcd.runtime.files.unlisted import unlisted_problems
 from zetcd.runtime.peers.member_query import find_cluster, query_identity
 from zetcd.runtime.peers.routes import PeerRoutes
@@ -63,13 +64,16 @@ _LOOKUP_INTERVAL_SECONDS: Final = 1.0
 QueryMembers = Callable[[Config], JoinIdentity]
 
 
-def resolve_identity(config: Config, stop: int, ask: QueryMembers | None = None) -> Config | None:
+def resolve_identity(
+    config: Config, stop: int, ask: QueryMembers | None = None, *, file: Path | None = None
+) -> Config | None:
     """Return ``config`` with the node's identity filled in, or None if shutdown was requested.
 
     Args:
         config: the node's configuration.
         stop: a file descriptor that becomes readable when shutdown is requested.
         ask: a function that queries the members of the running cluster.
+        file: the configuration file, beside which its member's earlier place may be recorded.
 
     Raises:
         CannotJoin: no running cluster accepted this node.
@@ -82,7 +86,7 @@ def resolve_identity(config: Config, stop: int, ask: QueryMembers | None = None)
     if _is_bootstrap_expired(config) or _former_id(config):
         config = replace(config, initial_cluster_state="existing")
     if config.initial_cluster_state != "existing":
-        return _initial_member_identity(config, stop)
+        return _initial_member_identity(config, stop, file)
     try:
         identity = log_identity(Path(config.wal_dir))
     except WalCorruption:
@@ -116,32 +120,39 @@ def _former_id(config: Config) -> NodeID:
 
 
 def _is_bootstrap_expired(config: Config) -> bool:
-    until = config.raft.founding_until
-    is_over = bool(until) and datetime.fromisoformat(until) <= datetime.now(UTC)
+    is_over = config.raft.is_founding_over()
     if not is_over or config.initial_cluster_state == "existing" or contains_log(config.wal_dir):
         return False
     structlog.get_logger().warning(
         "this member has no log, and raft.founding-until has passed; joining an existing cluster instead of "
         "bootstrapping one",
-        founding_until=until,
+        founding_until=config.raft.founding_until,
     )
     return True
 
 
-def _first_start(config: Config, stop: int) -> Config | None:
+def _first_start(config: Config, stop: int, file: Path | None) -> Config | None:
     """Fill in the identity of an initial member that has no log, possibly because the log was lost.
 
     Return None if shutdown was requested.
     """
-    if not config.raft.founding_wait:
+    objection = founding_objection(file, config) if file else ""
+    if not config.raft.founding_wait and not objection:
         return config
-    found = _query_in_child(lambda: _find_own_cluster(config) or JoinIdentity(0, 0), stop)
+    # A member that can only rejoin has no first start to delay.
+    least = PeerTimeouts.of(config).first_connect if objection else 0.0
+    seconds = max(least, _bootstrap_wait_seconds(config))
+    found = _query_in_child(lambda: _find_own_cluster(config, seconds) or JoinIdentity(0, 0), stop)
     if found is None:
         return None
-    return _joined_identity(config, found) if found.member_id else config
+    if found.member_id:
+        return _joined_identity(config, found)
+    if objection:
+        raise CannotJoin(objection)
+    return config
 
 
-def _initial_member_identity(config: Config, stop: int) -> Config | None:
+def _initial_member_identity(config: Config, stop: int, file: Path | None) -> Config | None:
     """Fill in the identity of an initial member, taking it from the log if there is one.
 
     Return None if shutdown was requested.
@@ -154,7 +165,7 @@ def _initial_member_identity(config: Config, stop: int) -> Config | None:
         return config
     configured = MemberIdentity(config.cluster_id(), config.member_id())
     if identity is None:
-        return _first_start(config, stop) if _has_own_urls(config, stop) else None
+        return _first_start(config, stop, file) if _has_own_urls(config, stop) else None
     if identity == configured:
         return config
     structlog.get_logger().warning(
@@ -247,7 +258,7 @@ def _query_members(config: Config) -> JoinIdentity:
     return query_identity(joining, config.listen_peer_urls, routes=PeerRoutes.of(config))
 
 
-def _find_own_cluster(config: Config) -> JoinIdentity | None:
+def _find_own_cluster(config: Config, seconds: float) -> JoinIdentity | None:
     if config.peer_tunnel is not None:
         relay_in_thread(config)
     return find_cluster(
@@ -256,7 +267,7 @@ def _find_own_cluster(config: Config) -> JoinIdentity | None:
         lambda response: is_own_cluster(
             response, config.cluster_id(), config.initial_cluster_token
         ),
-        seconds=_bootstrap_wait_seconds(config),
+        seconds=seconds,
         routes=PeerRoutes.of(config),
     )
 

@@ -55,6 +55,7 @@ from zetcd.offline.restore import restore, restore_standby, size_note
 from zetcd.offline.stopped import defragment, export
 from zetcd.runtime.files.disk_errors import last_step
 from zetcd.runtime.files.etcd_files import record_import
+from zetcd.runtime.files.import_source import progress_of, record_sources
 
 _FILE: Final = click.Path(path_type=Path, dir_okay=False)
 _DIRECTORY: Final = click.Path(path_type=Path, file_okay=False)
@@ -261,6 +262,8 @@ def import_command(
     is_whole = not (skip_wal_check or (log is not None and is_just_restored(log)))
     config = member_of(member)
     written = outermost_new(new := Path(config.data_dir), Path(config.wal_dir))
+    # The source may be a copy, so an etcd directory above the new one counts too.
+    progress = progress_of([directory, new.parent])
     _restore(
         file,
         member,
@@ -268,6 +271,7 @@ def import_command(
         origin=HistoryOrigin.IMPORTED,
         moves_etcd=is_whole,
     )
+    record_sources(new, progress)
     # In a container, the import already runs as the member's user, which may differ from etcd's.
     if is_dir(directory) and not is_in_etcd_image():
         # The source may be a copy that root made, so this machine's etcd directory is the better guide.

@@ -143,8 +143,8 @@ def _listed_text(response: MembersResponse, entry: Member, joining: JoinConfig) 
         f"{','.join(entry.peer_urls)} as its member {entry.id:x}. That cluster was restored or founded with another "
         "initial-cluster-token, so this member neither joins it nor founds an empty cluster beside it. If this "
         "member's disk is not mounted, mount it. To join that cluster, start with initial-cluster-state=existing "
-        f"initial-cluster={listed} ; to found a new one, first stop that cluster, or run this against it: "
-        f"zetcdctl member remove {entry.id:x}"
+        f"initial-cluster={listed} ; to found a new one, first stop that cluster, or run "
+        f"`zetcdctl member remove {entry.id:x}` against it"
     )
 
 

@@ -66,9 +66,23 @@ def has_etcd_data(data_dir: Path) -> bool:
     return has_etcd_store(data_dir) or has_etcd_log(data_dir / _LOG)
 
 
+def applied_index(data_dir: Path) -> int | None:
+    """Return the last log index that etcd's store has applied, or None if the store is missing or unreadable."""
+    return _from_store(data_dir, consistent_index)
+
+
+def has_moved_on(data_dir: Path, index: int) -> bool:
+    """Return whether ``data_dir`` has etcd's store, but not at ``index``. Raise `OSError` if it is unreadable."""
+    if not has_etcd_store(data_dir):
+        return False
+    # A store that opens but cannot be parsed is being written.
+    (data_dir / _STORE).open("rb").close()
+    return applied_index(data_dir) != index
+
+
 def record_import(destination: Path) -> None:
     """If ``destination`` is the `IMPORTED` subdirectory of an etcd data directory, record etcd's progress in it."""
-    index = _from_store(destination.absolute().parent, consistent_index)
+    index = applied_index(destination.absolute().parent)
     if index is not None and destination.name == IMPORTED:
         with (destination / _IMPORTED_INDEX).open("w") as file:
             print(index, file=file, flush=True)
@@ -79,7 +93,7 @@ def record_import(destination: Path) -> None:
 def is_superseded(data_dir: Path) -> bool:
     """Return whether etcd is known not to have run in ``data_dir`` since the import into its subdirectory."""
     record = data_dir / IMPORTED / _IMPORTED_INDEX
-    index = _from_store(data_dir, consistent_index)
+    index = applied_index(data_dir)
     return exists(record) and record.read_bytes() == f"{index}\n".encode()
 
 

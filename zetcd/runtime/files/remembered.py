@@ -24,6 +24,18 @@ def read_persisted[T](path: Path, decoder: msgspec.json.Decoder[T]) -> T:
         return decoder.decode(b"{}")
 
 
+def replace_durably(path: Path, content: bytes, mode: int = 0o600) -> None:
+    """Write a small file so that a crash leaves either its old or its new content."""
+    files, draft = OSFileSystem(), path.with_name(f"{path.name}.new")
+    draft.unlink(missing_ok=True)
+    with closing(files.open(str(draft), is_new=True)) as file:
+        draft.chmod(mode)
+        file.pwrite(content, 0)
+        file.fdatasync()
+    draft.replace(path)
+    files.sync_directory(str(path.parent))
+
+
 class PersistedValue[T]:
     """An immutable value that is persisted in a file. Only one thread at a time accesses the file."""
 
@@ -54,14 +66,8 @@ class PersistedValue[T]:
         self.stored = self.value = read_persisted(self._path, self._decoder)
 
     def _write(self, value: T) -> None:
-        files, draft = OSFileSystem(), self._path.with_suffix(".new")
         try:
-            draft.unlink(missing_ok=True)
-            with closing(files.open(str(draft), is_new=True)) as file:
-                file.pwrite(msgspec.json.encode(value), 0)
-                file.fdatasync()
-            draft.replace(self._path)
-            files.sync_directory(str(self._path.parent))
+            replace_durably(self._path, msgspec.json.encode(value))
         except OSError as error:
             self._has_failed = True
             log = structlog.get_logger()

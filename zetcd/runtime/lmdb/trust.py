@@ -327,10 +327,14 @@ def mount_of(path: Path) -> str:
 
 def is_tmpfs(path: Path) -> bool:
     """Return whether ``path`` exists on a tmpfs."""
+    return file_system_type(path) == _TMPFS_MAGIC
+
+
+def file_system_type(path: Path) -> int:
+    """Return the statfs(2) type of the file system of ``path``, or 0 if it cannot be examined."""
     response = ctypes.create_string_buffer(_STATFS_BYTES)
-    if _LIBC.statfs(os.fsencode(path), response):
-        return False
-    return ctypes.c_long.from_buffer(response).value == _TMPFS_MAGIC
+    has_failed = _LIBC.statfs(os.fsencode(path), response)
+    return 0 if has_failed else ctypes.c_long.from_buffer(response).value
 
 
 def _file_system(path: Path) -> str:

@@ -8,6 +8,8 @@ from __future__ import annotations
 import os
 import re
 import shlex
+import shutil
+import subprocess
 from pathlib import Path
 
 import pytest
@@ -31,6 +33,7 @@ from zetcd.core.etcd_snapshot.protobuf import number_field
 from zetcd.errors import DataDirMismatch, ExitCode
 from zetcd.offline.check.member_lock import MemberPaths
 from zetcd.runtime.files.etcd_files import refuse_etcd_data
+from zetcd.runtime.files.import_source import refuse_outdated_import
 from zetcd.runtime.files.runtime_directory import DataDirectory
 
 
@@ -244,3 +247,28 @@ def test_a_file_that_zetcd_saved_is_a_recovery(etcd, source, flags, is_recovery,
     assert run(["import", source, "--data-dir", "new", *flags]) == 0
     said = capsys.readouterr().err
     assert ("the revision rises" in said, "cannot be renewed" in said) == (is_recovery,) * 2
+
+
+@pytest.mark.parametrize(
+    ("source", "new"), [("n1", "new"), ("n1/member/snap/db", "new"), ("n2", "n1/zetcd")]
+)
+def test_an_import_is_refused_once_etcd_has_moved_on(etcd: Path, source: str, new: str) -> None:
+    assert run(["import", source, "--data-dir", new]) == 0
+    refuse_outdated_import(etcd / new)
+    shutil.copy(etcd / "n3/member/snap/db", etcd / "n1/member/snap/db")
+    with pytest.raises(DataDirMismatch) as refused:
+        refuse_outdated_import(etcd / new)
+    assert f"{etcd}/n1 " in refused.value.detail
+    subprocess.run(
+        shlex.split(refused.value.detail.rpartition("run: ")[2].partition(" ;")[0]), check=True
+    )
+    refuse_outdated_import(etcd / new)
+
+
+def test_an_import_outlasts_etcds_directory_but_not_a_damaged_record(etcd: Path) -> None:
+    assert run(["import", "n1", "--data-dir", "new"]) == 0
+    shutil.rmtree(etcd / "n1")
+    refuse_outdated_import(etcd / "new")
+    (etcd / "new/etcd-sources").write_bytes(b"\xff")
+    with pytest.raises(DataDirMismatch):
+        refuse_outdated_import(etcd / "new")
