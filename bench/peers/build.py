@@ -87,6 +87,7 @@ PROGRAMS: Final[dict[str, Program]] = {
     ),
     "stories": Program("tests/rig/drivers", "./stories"),
     "clients": Program("tests/rig/drivers", "./clients"),
+    "application": Program("tests/rig/drivers", "./application"),
 }
 
 

@@ -58,6 +58,11 @@ class Connection:
             raise Refusal(f"{path}: {response.status} {content[:300]!r}")
         return content
 
+    def watch(self, path: str) -> Iterator[bytes]:
+        """Yield the lines of a response as they arrive."""
+        self._https.request("GET", path, headers=self._headers)
+        yield from self._https.getresponse()
+
     def close(self) -> None:
         """Close the connection."""
         self._https.close()

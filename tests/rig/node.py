@@ -231,7 +231,7 @@ initial-cluster = "{initial_cluster}"
         if self.vanishes_from:
             self.vanishes_from.isolate(self.machine)
         if self.is_frozen:
-            _signal(processes, signal.SIGKILL)
+            signal_all(processes, signal.SIGKILL)
         self.process.end(signal.SIGKILL)
         self.process = None
         self._assert_gone(processes)
@@ -245,11 +245,11 @@ initial-cluster = "{initial_cluster}"
 
     def freeze(self) -> None:
         """Suspend all of the node's processes, as when its virtual machine is paused."""
-        _signal(self.processes(), signal.SIGSTOP)
+        signal_all(self.processes(), signal.SIGSTOP)
         self.is_frozen = True
 
     def thaw(self) -> None:
-        _signal(self.processes(), signal.SIGCONT)
+        signal_all(self.processes(), signal.SIGCONT)
         self.is_frozen = False
 
     def wipe(self) -> None:
@@ -404,7 +404,7 @@ def member_device(directory: Path, file_system: str, **options: float) -> Iterat
 def kill_processes(nodes: Iterable[Node]) -> list[psutil.Process]:
     """Send SIGKILL to every process of the members, and return the processes without waiting for them."""
     processes = [each for node in nodes if node.is_running for each in node.processes()]
-    _signal(processes, signal.SIGKILL)
+    signal_all(processes, signal.SIGKILL)
     return processes
 
 
@@ -422,7 +422,7 @@ def lose_power(*machines: tuple[Node, Device]) -> None:
         remove_orphans(abandoned=device.path)
 
 
-def _signal(processes: Iterable[psutil.Process], number: signal.Signals) -> None:
+def signal_all(processes: Iterable[psutil.Process], number: signal.Signals) -> None:
     for process in processes:
         with contextlib.suppress(psutil.NoSuchProcess):
             process.send_signal(number)

@@ -94,7 +94,7 @@ class Proxies(Fault):
         if node.snapshot_port:
             relays[node.snapshot_port] = self._relay_snapshot
         for port, relay in relays.items():
-            serve = partial(_serve, (node.host, port), relay)
+            serve = partial(serve_caller, (node.host, port), relay)
             server = thread.call(asyncio.start_server(serve, node.proxy_host, port))
             self.resources.callback(thread.do, server.close)
 
@@ -145,10 +145,10 @@ class Proxies(Fault):
     def _relay_peer(self, receiver: str, caller: _Ends, member: _Ends) -> list[Awaitable[None]]:
         # The receiver sends back only its handshake and keepalives.
         pump = _Pump(self, receiver, caller[0], member[1])
-        return [pump.run(), _copy(member[0], caller[1], lambda: pump.is_cut)]
+        return [pump.run(), copy_bytes(member[0], caller[1], lambda: pump.is_cut)]
 
     def _relay_snapshot(self, caller: _Ends, member: _Ends) -> list[Awaitable[None]]:
-        return [_copy(caller[0], member[1]), self._pass_snapshot(member[0], caller[1])]
+        return [copy_bytes(caller[0], member[1]), self._pass_snapshot(member[0], caller[1])]
 
     async def _pass_snapshot(
         self, reader: asyncio.StreamReader, writer: asyncio.StreamWriter
@@ -180,7 +180,7 @@ class Proxies(Fault):
         return max(0.0, link.delay + self.rng.uniform(-1, 1) * link.delay_spread)
 
 
-async def _serve(address: tuple[str, int], relay: _Relay, *caller) -> None:
+async def serve_caller(address: tuple[str, int], relay: _Relay, *caller) -> None:
     """Connect a caller to the member at ``address``, until either direction ends."""
     with contextlib.ExitStack() as stack, contextlib.suppress(OSError):
         stack.callback(caller[1].close)
@@ -192,7 +192,7 @@ async def _serve(address: tuple[str, int], relay: _Relay, *caller) -> None:
         await asyncio.wait(tasks, return_when=asyncio.FIRST_COMPLETED)
 
 
-async def _copy(
+async def copy_bytes(
     reader: asyncio.StreamReader, writer: asyncio.StreamWriter, is_cut: Callable[[], bool] = bool
 ) -> None:
     while chunk := await reader.read(_CHUNK_BYTES):

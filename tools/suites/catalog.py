@@ -126,6 +126,11 @@ SECTIONS = {
             "run 30 planned and unplanned failovers between two regions, behind HAProxy with an apiserver, as root",
             "SEED=n replays ten, COUNT=n seeds, MEMBERS=n",
         ),
+        "applications": Entry(
+            "DEV BUILD",
+            "recover the store in every way under Patroni, an apiserver, Go sessions and locked jobs, as root",
+            "CELL=old-token/short,promotion/long SYSTEMS=0.13.0 JOBS=2 KEEP=1",
+        ),
         "test-recovery": Entry(
             "DEV BUILD",
             "move three systemd hosts in namespaces to another subnet, restore them from disk images, run both "

@@ -205,6 +205,14 @@ def _faults() -> dict[str, str | list[str]]:
                 f"--apiserver {APISERVER} --members {given('MEMBERS') or 3} {seeds(3)}",
             ),
         ],
+        "applications": [
+            NEED_APISERVER,
+            f"env APISERVER={APISERVER} "
+            + suite(
+                "tests.applications",
+                *(each_word("CELL", "--cell "), options("SYSTEMS", "JOBS"), switches("KEEP")),
+            ),
+        ],
         "test-sources": _sources(),
         "test-recovery": pytest(
             "-xv -m systemd tests/manual/test_{recovery,drills,missing_disk}.py"

@@ -78,6 +78,7 @@ LONG_SUITES = (
     Suite("test-migration", 4, needs=(ROOT, "go")),
     Suite("cutovers", 2, "COUNT=3", ("go",)),
     Suite("failovers", 4, "COUNT=1", (REGIONS, "micromamba")),
+    Suite("applications", 12, needs=(ROOT, "go", "micromamba", "patroni")),
     Suite("test-setup", 12, needs=(SYSTEMD,)),
     Suite("test-recovery", 7, needs=(SYSTEMD,)),
     Suite("setup-sequences", 3, "COUNT=1", (SYSTEMD,)),

@@ -15,6 +15,7 @@ from tests.ports import free_ports
 
 INITDB = max(Path("/usr/lib/postgresql").glob("*/bin/initdb"), default=None)
 LEADS = "the leader with the lock"
+AS_NOBODY = ("setpriv", "--reuid=nobody", "--regid=nogroup", "--clear-groups")
 NEEDS_PATRONI = pytest.mark.skipif(
     not (shutil.which("patroni") and INITDB) or os.geteuid(),
     reason="needs root, and the packages patroni, python3-etcd, python3-idna and postgresql",
@@ -59,8 +60,7 @@ def patroni_in(home, etcd_section, log, timings, prefix=()):
         shutil.chown(each, "nobody")
     with log.open("w") as output:
         options = {"cwd": home, "env": {"HOME": home}, "stdout": output, "stderr": output}
-        nobody = ("setpriv", "--reuid=nobody", "--regid=nogroup", "--clear-groups")
-        command = [*prefix, *nobody, shutil.which("patroni"), "patroni.yml"]
+        command = [*prefix, *AS_NOBODY, shutil.which("patroni"), "patroni.yml"]
         with subprocess.Popen(command, **options) as patroni:
             try:
                 wait_until(lambda: LEADS in log.read_text(), "PostgreSQL is primary", 120)
