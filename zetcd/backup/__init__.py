@@ -9,10 +9,10 @@ How it works
 
 Structure
     Most commands are implemented in a module of the same name. They access the archive through `repository`, which uses
-    one of the object stores in `stores`. `archiver` copies the log into a folder chosen by `continuity` and `lines`, so
+    one of the object stores in `stores`. `archiver` copies the log into a folder chosen by `continuity` and `forks`, so
     that different histories are never mixed. During a restore, `catalog` opens the default folder, which `choice`
-    records, `points` resolves a revision, a time or a named restore point,
-    and `replay` rebuilds the store as of that point. `activity` tells which folders still gain revisions.
+    records, `points` resolves a revision, a time or a named restore point, and `replay` rebuilds the store as of that
+    point. `activity` tells which folders still gain revisions.
 
 Limits
     Restoring only a subset of the keys into a new cluster is not supported.

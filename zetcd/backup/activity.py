@@ -90,7 +90,7 @@ def _beginnings(store: ObjectStore) -> dict[StoredArchive, int]:
     names = filter(None, map(parse_folder, store.folders()))
     folders = [StoredArchive(store, cluster_id, history=suffix) for cluster_id, suffix in names]
     return {
-        each: max(record.began_ms, each.lineage().rank)
+        each: max(record.began_ms, each.ranked().rank)
         for each in clusters_of_init(store, folders)
         if (record := each.records.history())
     }

@@ -3,7 +3,7 @@
     log on disk ──► committed entries ──► segments ──► a file beside the log: how much of the log may be deleted
                                      checkpoints ──► base backups
 
-The archiver reads its resume position from the archive, so nothing is lost if it crashes. `continuity` and `lines`
+The archiver reads its resume position from the archive, so nothing is lost if it crashes. `continuity` and `forks`
 verify that the archive belongs to this log.
 """
 
@@ -32,8 +32,8 @@ from zetcd.backup.continuity import (
     history_of,
     repair,
 )
+from zetcd.backup.forks import dispute_if_not_current, folder_for, has_forked
 from zetcd.backup.join import SegmentMerger
-from zetcd.backup.lines import dispute_if_not_current, folder_for, has_forked
 from zetcd.backup.listing import ArchiveListing, list_ranges
 from zetcd.backup.member_state import MemberObservation
 from zetcd.backup.polls import Polls
@@ -208,7 +208,7 @@ class Archiver:
             )
         first.check_store()
         folder = folder_for(first, facts)
-        if self._polls is not None and folder.name != facts.folder and folder.lineage().fork_index:
+        if self._polls is not None and folder.name != facts.folder and folder.ranked().fork_index:
             self._polls.clear()
         self._report(folder=folder.name)
         return folder
@@ -263,7 +263,7 @@ class Archiver:
             raise LogReplaced("the archive folder has been claimed by a different cluster history")
         sizes = self.archive.sizes()
         contents, facts = Contents.of(sizes), self._log_info()
-        may_have_moved = self.index and has_forked(self.archive.lineages(), self._history)
+        may_have_moved = self.index and has_forked(self.archive.ranking(), self._history)
         if may_have_moved and self._choose_archive(self.archive).name != self.archive.name:
             raise LogReplaced("this member's data is being archived in a different folder")
         compare(self.archive, contents, facts)

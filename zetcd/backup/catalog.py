@@ -35,14 +35,14 @@ _OBSTACLES: Final = {
 }
 
 
-class NamedArchive(NamedTuple):
+class NamedFolder(NamedTuple):
     """An archive paired with the ``--cluster`` value that selects it."""
 
     name: str
     archive: StoredArchive
 
 
-def archives_in(store: ObjectStore, keys: ArchiveKeys | None = None) -> list[NamedArchive]:
+def archives_in(store: ObjectStore, keys: ArchiveKeys | None = None) -> list[NamedFolder]:
     """Return all archives, sorted by cluster id and then from the oldest history to the newest."""
     clusters: dict[int, list[StoredArchive]] = {}
     for cluster_id, history in filter(None, map(parse_folder, store.folders())):
@@ -56,15 +56,15 @@ def exact_name(archive: StoredArchive) -> str:
     return exact_name_of(archive.name)
 
 
-def _histories(archives: list[StoredArchive]) -> list[NamedArchive]:
+def _histories(archives: list[StoredArchive]) -> list[NamedFolder]:
     if len(archives) == 1:
-        return [NamedArchive(archives[0].name, archives[0])]
+        return [NamedFolder(archives[0].name, archives[0])]
     return [
-        NamedArchive(exact_name(each), each) for each in sorted(archives, key=StoredArchive.lineage)
+        NamedFolder(exact_name(each), each) for each in sorted(archives, key=StoredArchive.ranked)
     ]
 
 
-def matching(there: Sequence[NamedArchive], cluster: str) -> list[NamedArchive]:
+def matching(there: Sequence[NamedFolder], cluster: str) -> list[NamedFolder]:
     """Return the folder whose full name is ``cluster``, or all folders of that cluster id, or all if it is empty."""
     wanted = cluster.lower().lstrip("0")
     return [
@@ -75,7 +75,7 @@ def matching(there: Sequence[NamedArchive], cluster: str) -> list[NamedArchive]:
     ]
 
 
-def select_archives(there: list[NamedArchive], url: str, cluster: str) -> list[NamedArchive]:
+def select_archives(there: list[NamedFolder], url: str, cluster: str) -> list[NamedFolder]:
     """Like `matching`, but raise `NotArchived` if nothing matches."""
     if not there:
         raise NotArchived(f"no archive found at {url}: use zetcd backup run to create one")
@@ -86,13 +86,13 @@ def select_archives(there: list[NamedArchive], url: str, cluster: str) -> list[N
     return found
 
 
-def decide(found: Sequence[NamedArchive]) -> Decision:
+def decide(found: Sequence[NamedFolder]) -> Decision:
     """Return the default among the given folders."""
     return default_folder(read_folder(each.archive) for each in found)
 
 
 def open_default(
-    found: Sequence[NamedArchive], url: str, note: Callable[[str], None], command: str = ""
+    found: Sequence[NamedFolder], url: str, note: Callable[[str], None], command: str = ""
 ) -> StoredArchive:
     """Return the default among the given folders, and tell ``note`` if there were others.
 
@@ -133,7 +133,7 @@ def naming_other_folders(archive: StoredArchive) -> Iterator[None]:
         ) from None
 
 
-def report_of(there: Sequence[NamedArchive], cluster: str) -> FolderReport:
+def report_of(there: Sequence[NamedFolder], cluster: str) -> FolderReport:
     """Describe every folder that has data, and the default among those that ``cluster`` selects."""
     folders = {each: read_folder(each.archive) for each in there}
     reason, default, chosen = default_folder(folders[each] for each in matching(there, cluster))
@@ -159,7 +159,7 @@ def _facts_of(archive: StoredArchive, folder: Folder) -> FolderFacts:
 
 
 def highest_revision(
-    found: list[NamedArchive], note: Callable[[str], None] | None = None
+    found: list[NamedFolder], note: Callable[[str], None] | None = None
 ) -> Revision:
     """Return the highest known revision in the given archives. One that cannot be read does not block a recovery.
 
@@ -191,7 +191,7 @@ def archive_of(
     verdict = client.health()
     client.status()
     found = select_archives(archives_in(store, keys), url, f"{client.cluster_id:x}")
-    histories = {each: each.archive.lineage().history for each in found}
+    histories = {each: each.archive.ranked().history for each in found}
     own = [each for each in found if verdict.history in ("", histories[each])]
     own = own or [each for each in found if not histories[each]]
     if not own:
@@ -209,7 +209,7 @@ def archive_of(
     return own[0].archive
 
 
-def _overview(found: Sequence[NamedArchive], command: str = "") -> str:
+def _overview(found: Sequence[NamedFolder], command: str = "") -> str:
     """Return what each folder holds and how to select it, beginning with the least recently changed."""
     rows = [(list_ranges(each.archive), exact_name(each.archive)) for each in found]
     rows.sort(key=lambda row: max((each.last_time for each in row[0].restorable), default=""))

@@ -15,9 +15,9 @@ from zetcd.backup.repository import StoredArchive
 from zetcd.common.presence import exists
 from zetcd.core.archive.choice import TAKE_OVER_NAME, Folder, default_folder, ends_of
 from zetcd.core.archive.cover import Contents
-from zetcd.core.archive.lines import chosen_name, next_rank
 from zetcd.core.archive.manifests import ChoiceRecord
 from zetcd.core.archive.object_names import exact_name_of, parse_folder
+from zetcd.core.archive.ranks import chosen_name, next_rank
 from zetcd.errors import DataDirMismatch, ZetcdError
 from zetcd.offline.owner import as_owner_of
 from zetcd.runtime.files.durable import FILE_MODE, OSFileSystem
@@ -25,13 +25,13 @@ from zetcd.runtime.files.durable import FILE_MODE, OSFileSystem
 
 def read_folder(archive: StoredArchive) -> Folder:
     """Read where a folder ends, and whether it was chosen. No key is needed."""
-    lineage, contents = archive.lineage(), archive.recent_contents()
+    ranked, contents = archive.ranked(), archive.recent_contents()
     log_end = contents.newest.last if contents.newest else 0
     last_entry = max([log_end, *(each.index for each in contents.bases)])
-    record = archive.records.choice(chosen_name(lineage.chosen_rank)) if lineage.is_chosen else None
+    record = archive.records.choice(chosen_name(ranked.chosen_rank)) if ranked.is_chosen else None
     return Folder(
         exact_name_of(archive.name),
-        lineage,
+        ranked,
         last_entry,
         _time_of_end(archive, contents, last_entry) or archive.time_of(log_end, contents),
         record.ends if record else None,
@@ -51,7 +51,7 @@ def choose(archive: StoredArchive, folders: Iterable[StoredArchive]) -> None:
     others = _readable(each for each in folders if each.name != archive.name)
     # 0.13.0 reads only the rank, and trusts it if no other folder has a later time.
     wall_ms = max([time.time_ns() // 1_000_000, *(each.changed_ms for each in others)])
-    rank = next_rank([*archive.lineages(), *(each.lineage for each in others)], wall_ms)
+    rank = next_rank([*archive.ranking(), *(each.ranked for each in others)], wall_ms)
     archive.records.put_choice(chosen_name(rank), ChoiceRecord(ends_of(others)))
 
 
@@ -69,7 +69,7 @@ def folders_beside(archive: StoredArchive) -> list[StoredArchive]:
     try:
         names = list(filter(None, map(parse_folder, archive.store.folders())))
     except PermissionError:
-        names = [(archive.cluster_id, each.suffix) for each in archive.lineages()]
+        names = [(archive.cluster_id, each.suffix) for each in archive.ranking()]
     return [StoredArchive(archive.store, cluster, history=suffix) for cluster, suffix in names]
 
 
@@ -100,9 +100,9 @@ def take_over(archive: StoredArchive, wal_dir: Path) -> None:
     request = wal_dir / TAKE_OVER_NAME
     if not exists(request):
         return
-    lineage = archive.lineage()
+    ranked = archive.ranked()
     # A member that starts late, or a copy of its disk, must not overrule what has happened since the recovery.
-    if not lineage.is_chosen and not lineage.fork_index:
+    if not ranked.is_chosen and not ranked.fork_index:
         choose(archive, folders_beside(archive))
         structlog.get_logger().info("restores now default to this folder", folder=archive.name)
     request.unlink()

@@ -9,7 +9,7 @@ from collections.abc import Callable, Iterator, Sequence
 from contextlib import suppress
 from pathlib import Path
 
-from zetcd.backup.catalog import NamedArchive, decide, exact_name, matching
+from zetcd.backup.catalog import NamedFolder, decide, exact_name, matching
 from zetcd.backup.continuity import ArchiveAhead, HistoryDiverged, LogInfo, compare
 from zetcd.backup.listing import list_ranges
 from zetcd.backup.repository import StoredArchive
@@ -22,7 +22,7 @@ from zetcd.runtime.files.history_file import read_history
 
 
 def archive_ends(
-    folders: Sequence[NamedArchive],
+    folders: Sequence[NamedFolder],
     found: Candidates,
     local: Candidate | None,
     note: Callable[[str], None],
@@ -47,12 +47,12 @@ def archive_ends(
             yield ArchiveEnd(name, kinship, last.last_entry, last.last_revision, last.last_time)
 
 
-def _is_chosen(folders: Sequence[NamedArchive], found: Candidates) -> bool:
+def _is_chosen(folders: Sequence[NamedFolder], found: Candidates) -> bool:
     """Return whether an administrator has gone back to the members' history."""
     reason, default, _ = decide(folders)
     if reason is not Reason.CHOSEN:
         return False
-    return matching(folders, default)[0].archive.lineage().history == found.history != ""
+    return matching(folders, default)[0].archive.ranked().history == found.history != ""
 
 
 def _kinship(archive: StoredArchive, found: Candidates, local: Candidate | None) -> Kinship:
@@ -81,5 +81,5 @@ def _compare_entries(archive: StoredArchive, found: Candidates, local: Candidate
             return Kinship.FORK
         except ArchiveAhead:
             pass
-    forks = [each for each in archive.lineages() if each.history == found.history]
+    forks = [each for each in archive.ranking() if each.history == found.history]
     return Kinship.UNKNOWN if len(forks) > 1 else Kinship.SAME

@@ -9,7 +9,7 @@
     none                        not known       append unless the entries differ
 
 The newest entries are compared in every case, because an old copy of a disk has the same history id as the original
-(see `zetcd.backup.lines`).
+(see `zetcd.backup.forks`).
 """
 
 from __future__ import annotations
@@ -27,9 +27,9 @@ from zetcd.backup.polls import POLL_SECONDS
 from zetcd.backup.repository import StoredArchive
 from zetcd.common.scalars import Index
 from zetcd.core.archive.cover import Contents, is_broken, restore_chains
-from zetcd.core.archive.lines import next_rank
 from zetcd.core.archive.manifests import HistoryRecord
 from zetcd.core.archive.object_names import SegmentName, short_digest
+from zetcd.core.archive.ranks import next_rank
 from zetcd.core.archive.schedule import SEGMENT_BYTES
 from zetcd.core.archive.segment import DIGEST_AT_START, Timestamp, extend_digest
 from zetcd.errors import ArchiveMismatch, CorruptArchive
@@ -105,7 +105,7 @@ def divergence_error(archive: StoredArchive, index: Index) -> HistoryDiverged:
 
 def claim(archive: StoredArchive, history: str, *, began_empty: bool = False) -> bool:
     """Claim an unclaimed archive for a history, and return whether the archive now belongs to that history."""
-    rank = next_rank(archive.lineages(), time.time_ns() // 1_000_000)
+    rank = next_rank(archive.ranking(), time.time_ns() // 1_000_000)
     return archive.records.claim(HistoryRecord(history, rank, began_empty))
 
 
@@ -145,7 +145,7 @@ def _belongs_to(archive: StoredArchive, log: LogInfo) -> bool:
     if not contents.segments:
         # The first folder is assumed to be the oldest. If it was removed and later folders still exist, do not reuse
         # it.
-        return not any(each.suffix and each.history for each in archive.lineages())
+        return not any(each.suffix and each.history for each in archive.ranking())
     try:
         return compare(archive, contents, log) or log.was_archived
     except HistoryDiverged:

@@ -13,10 +13,10 @@ from zetcd.backup.repository import StoredArchive
 from zetcd.common.go_text import size_text
 from zetcd.common.scalars import Index, Revision
 from zetcd.core.archive.cover import Contents, RestorableRange, is_broken, spans
-from zetcd.core.archive.lines import is_disputed
 from zetcd.core.archive.manifests import KeyPeriod, KeySet, Manifest, needed_keys
 from zetcd.core.archive.named_points import NamedPoint
 from zetcd.core.archive.object_names import BaseName, SegmentName
+from zetcd.core.archive.ranks import is_disputed
 from zetcd.core.archive.segment import Timestamp
 from zetcd.core.archive.summary import ArchiveSummary, last_proof
 from zetcd.core.archive.times import parse_time, time_text
@@ -140,7 +140,7 @@ def describe(
             gaps,
             *last_proof(sizes),
             folder=archive.name,
-            is_disputed=is_disputed(archive.lineages()),
+            is_disputed=is_disputed(archive.ranking()),
         ),
         name=archive.name,
         history_id=record.history_id if record else "",

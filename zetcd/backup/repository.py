@@ -23,8 +23,6 @@ from zetcd.common.keys.encryption import EncryptionKeys
 from zetcd.common.scalars import Index, Revision
 from zetcd.core.archive.cover import Contents, RestoreChain, is_broken, path_from
 from zetcd.core.archive.joining import SEGMENTS_KEPT, joined_parts
-from zetcd.core.archive.lines import FOLDER as LINES_FOLDER
-from zetcd.core.archive.lines import Lineage, likely_suffixes, lineage_of
 from zetcd.core.archive.manifests import KeySet, Manifest, manifest_name
 from zetcd.core.archive.named_points import (
     FOLDER,
@@ -43,6 +41,8 @@ from zetcd.core.archive.object_names import (
     parse_segment_name,
     short_digest,
 )
+from zetcd.core.archive.ranks import FOLDER as RANKS_FOLDER
+from zetcd.core.archive.ranks import RankedFolder, likely_suffixes, ranked_folder
 from zetcd.core.archive.sealed_base import TRAILER_BYTES, decode_index, index_bytes, seal_base
 from zetcd.core.archive.segment import (
     DESCRIPTION_READ_BYTES,
@@ -166,7 +166,7 @@ class StoredArchive:
         #: Called with a message when a restore works around a damaged file.
         self.note: Callable[[str], None] = structlog.get_logger().warning
         self.records = Records(store, self._folder)
-        #: The permission error from the last call to `lineages`, or an empty string if all folders were accessible.
+        #: The permission error from the last call to `ranking`, or an empty string if all folders were accessible.
         self.denial = ""
 
     @property
@@ -183,8 +183,8 @@ class StoredArchive:
         """Return the archive for a later history with the same cluster id."""
         return StoredArchive(self._store, self.cluster_id, self.keys, history)
 
-    def lineages(self, history: str = "") -> list[Lineage]:
-        """Return the `Lineage` record for each folder that has this cluster id. The current folder comes last.
+    def ranking(self, history: str = "") -> list[RankedFolder]:
+        """Return the `RankedFolder` record for each folder that has this cluster id. The current folder comes last.
 
         If the credentials do not allow listing all folders, set `denial` and fall back to looking folders up by name.
         The fallback finds the cluster's first folder and the folders for ``history``, which defaults to this folder's
@@ -193,15 +193,15 @@ class StoredArchive:
         try:
             folders = filter(None, map(parse_folder, self._store.folders()))
             own = (suffix for cluster_id, suffix in folders if cluster_id == self.cluster_id)
-            found = [self.of_history(each).lineage() for each in own]
+            found = [self.of_history(each).ranked() for each in own]
             self.denial = ""
         except PermissionError as error:
-            found = self._lineages_by_name(history)
+            found = self._ranking_by_name(history)
             self.denial = str(error)
         return sorted(found)
 
-    def _lineages_by_name(self, history: str) -> list[Lineage]:
-        own = self.lineage()
+    def _ranking_by_name(self, history: str) -> list[RankedFolder]:
+        own = self.ranked()
         found = [own]
         tried = {own.suffix}
         history = history or own.history
@@ -210,14 +210,14 @@ class StoredArchive:
             for folder in map(self.of_history, untried):
                 with suppress(PermissionError):
                     if folder.records.history() is not None or not folder.suffix:
-                        found.append(folder.lineage())
+                        found.append(folder.ranked())
         return found
 
-    def lineage(self) -> Lineage:
-        """Return the `Lineage` record that describes which history or fork this folder contains."""
-        listed = self._store.list_objects(self._folder + LINES_FOLDER)
+    def ranked(self) -> RankedFolder:
+        """Return the `RankedFolder` record that describes which history or fork this folder contains."""
+        listed = self._store.list_objects(self._folder + RANKS_FOLDER)
         names = (each.name.removeprefix(self._folder) for each in listed)
-        return lineage_of(self.suffix, self.records.history(), names)
+        return ranked_folder(self.suffix, self.records.history(), names)
 
     def check_store(self) -> None:
         """Verify that the object store accepts writes and actually stores them. Raise `OSError` otherwise."""
@@ -564,7 +564,7 @@ class StoredArchive:
         self._store.put(self._folder + proof_name(wall_ms, revision), [b"\n"])
 
     def put_claim(self, name: str) -> None:
-        """Record that this folder's cluster disputes another folder (see `zetcd.core.archive.lines`)."""
+        """Record that this folder's cluster disputes another folder (see `zetcd.core.archive.ranks`)."""
         self._store.put(self._folder + name, [b"\n"])
 
     def remove(self, name: SegmentName | BaseName | str) -> None:

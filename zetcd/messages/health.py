@@ -38,9 +38,8 @@ class ArchiveCondition(Message, frozen=True):
     #: The archiver's most recent error, reported if the archiver has fallen behind or exited. It never includes paths
     #: or URLs.
     error: str = ""
-    #: The name of the archive line (a lineage of archived data) that this member belongs to. It is set only while two
-    #: lines both claim to be the current one (`zetcd.core.archive.lines`).
-    disputed_line: str = ""
+    #: This member's folder, but only while two clusters dispute the archive (`zetcd.core.archive.ranks`).
+    disputed_folder: str = ""
     #: Why the recovery file of ``zetcd init`` cannot restore from the archive. It never includes paths or URLs.
     unrestorable: str = ""
     #: The folder of a replaced cluster that still accepts writes (`zetcd.core.archive.growth.Rivalry`), and the folder

@@ -105,7 +105,7 @@ class ArchiverMonitor:
             int(silent) if every and silent >= _SILENT_SECONDS else 0,
             has_failed_proof=bool(summary.proof_time) and not summary.proved_revision,
             error=summary.error if is_behind or summary.has_exited else "",
-            disputed_line=exact_name_of(summary.folder) if summary.is_disputed else "",
+            disputed_folder=exact_name_of(summary.folder) if summary.is_disputed else "",
             unrestorable=summary.unrestorable,
             replaced_folder=rivalry.earlier if rivalry else "",
             latest_folder=rivalry.latest if rivalry else "",

@@ -92,7 +92,7 @@ def test_a_choice_needs_no_access_to_other_clusters(store, old):
     write(new, 1, 1010)
     store.denied = new.name
     choose(old, [old, new])
-    assert old.lineage().is_chosen
+    assert old.ranked().is_chosen
 
 
 @pytest.mark.parametrize(("revision", "stands"), [(2, True), (3, False)])

@@ -16,7 +16,7 @@ from tests.unit.commands.backup.command_line import run
 from zetcd.backup.maintenance import ArchiveMaintenance
 from zetcd.backup.repository import StoredArchive
 from zetcd.core.archive.choice import TAKE_OVER_NAME, FolderReport, Reason
-from zetcd.core.archive.lines import chosen_name
+from zetcd.core.archive.ranks import chosen_name
 from zetcd.core.archive.segment import DIGEST_AT_START, Timestamp
 from zetcd.errors import ExitCode
 from zetcd.messages.raft import EntryType, LogEntry

@@ -68,7 +68,7 @@ def test_a_copy_that_replaces_its_original_is_restored_once_it_is_chosen(
     assert run("verify", place).exit_code == 0
 
 
-def test_lines_that_end_with_equal_entries_are_told_apart(copy) -> None:
+def test_folders_that_end_with_equal_entries_are_told_apart(copy) -> None:
     original = copy().write(b"one", 2).archive().write(b"equal", 1).archive().stop()
     assert copy().write(b"two", 2).write(b"equal", 1).archive().name != original.name
 
@@ -127,7 +127,7 @@ def test_copies_that_wrote_at_the_same_moment_both_leave_the_folder(place, copy)
     assert (len(folders(place)), one.is_disputed, two.is_disputed) == (3, True, True)
 
 
-def test_a_member_that_got_a_snapshot_continues_the_current_line(place, copy) -> None:
+def test_a_member_that_got_a_snapshot_continues_the_current_folder(place, copy) -> None:
     copy().write(b"abandoned", 2).archive().stop()
     current = copy().write(b"later", 2).archive().write(b"later", 1).archive()
     new = copy().write(b"later", 200)
@@ -158,7 +158,7 @@ def test_a_rejected_copy_with_a_gap_stays_out_of_the_chosen_folder(place, copy) 
 
 @pytest.mark.slow
 @pytest.mark.parametrize("seed", range(4))
-def test_each_line_can_be_restored_whatever_the_order(place, copy, seed) -> None:
+def test_each_folder_can_be_restored_whatever_the_order(place, copy, seed) -> None:
     draw = random.Random(seed)
     lines = {prefix: [copy(), copy()] for prefix in (b"a", b"b", b"c")}
     for _ in range(20):

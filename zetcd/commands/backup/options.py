@@ -29,7 +29,7 @@ from zetcd.errors import (
     exit_code_of,
 )
 lazy from zetcd.backup.catalog import (
-    NamedArchive,
+    NamedFolder,
     archive_of,
     archives_in,
     open_default,
@@ -189,7 +189,7 @@ class ArchiveSource(NamedTuple):
         """Open the folder that ``--cluster`` selects, or else the default one."""
         return open_default(self.archives(), self.url, print_note, command_without_cluster())
 
-    def archives(self) -> list[NamedArchive]:
+    def archives(self) -> list[NamedFolder]:
         """Open all archives, or only those that match ``--cluster``."""
         found = select_archives(archives_in(self.store(), self.keys()), self.url, self.cluster)
         for each in found:
@@ -242,7 +242,7 @@ def with_archive_options(command: Callable[..., None]) -> Callable[..., None]:
     return CLUSTER(IDENTITY(DISK_KEYS(METADATA(with_source))))
 
 
-def for_each(archives: list[NamedArchive], work: Callable[[str, StoredArchive], None]) -> None:
+def for_each(archives: list[NamedFolder], work: Callable[[str, StoredArchive], None]) -> None:
     """Call ``work`` for each archive, passing an output prefix and the archive.
 
     If one call fails, continue with the remaining archives.

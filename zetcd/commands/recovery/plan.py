@@ -12,7 +12,7 @@ from typing import Final
 import click
 
 from zetcd.backup.activity import WATCH_SECONDS, find_rivalry, growing, read_ends
-from zetcd.backup.catalog import NamedArchive, archives_in, exact_name
+from zetcd.backup.catalog import NamedFolder, archives_in, exact_name
 from zetcd.backup.comparison import archive_ends
 from zetcd.backup.stores.object_store import ObjectStore
 from zetcd.backup.stores.opening import open_store
@@ -159,7 +159,7 @@ def _read_archive(seen: Situation, keep: str | None) -> None:
         _watch(seen, store, folders)
 
 
-def _watch(seen: Situation, store: ObjectStore, folders: Sequence[NamedArchive]) -> None:
+def _watch(seen: Situation, store: ObjectStore, folders: Sequence[NamedFolder]) -> None:
     """Read the folders that are ahead and recent again, and mark those that grow."""
     names, now = {e.label for e in unexplained_folders(seen.found, seen.folders)}, time.time()
     ends = read_ends(store, (e.archive for e in folders if exact_name(e.archive) in names), now)

@@ -18,7 +18,7 @@ from typing import Final, NamedTuple
 import msgspec
 
 from zetcd.common.scalars import Index, Revision
-from zetcd.core.archive.lines import Lineage
+from zetcd.core.archive.ranks import RankedFolder
 
 #: An empty file in the log directory. It tells the archiver that the cluster has replaced those in its archive.
 TAKE_OVER_NAME: Final = "take-over"
@@ -29,7 +29,7 @@ class Folder(NamedTuple):
 
     #: The full name, which ``--cluster`` accepts.
     name: str
-    lineage: Lineage
+    ranked: RankedFolder
     #: The last entry of any segment or base backup, or 0 if the folder has no data. Damage does not hide it.
     last_entry: Index
     #: The time of the last change in milliseconds since 1970, or 0 if it is unknown.
@@ -63,8 +63,8 @@ def default_folder(folders: Iterable[Folder]) -> Decision:
     filled = [each for each in folders if each.last_entry]
     if not filled:
         return Decision(Reason.EMPTY)
-    latest = max(filled, key=lambda each: each.lineage.chosen_rank)
-    chosen = latest.name if latest.lineage.is_chosen else ""
+    latest = max(filled, key=lambda each: each.ranked.chosen_rank)
+    chosen = latest.name if latest.ranked.is_chosen else ""
     if len(filled) == 1:
         return Decision(Reason.ONLY, latest.name, chosen)
     if not chosen:
@@ -75,11 +75,11 @@ def default_folder(folders: Iterable[Folder]) -> Decision:
 
 
 def _overtakes(other: Folder, chosen: Folder) -> bool:
-    rank = chosen.lineage.chosen_rank
-    if rank in other.lineage.disputes or rank == other.lineage.chosen_rank:
+    rank = chosen.ranked.chosen_rank
+    if rank in other.ranked.disputes or rank == other.ranked.chosen_rank:
         return True
     if chosen.ends is None:
-        return max(other.changed_ms, other.lineage.rank) > rank
+        return max(other.changed_ms, other.ranked.rank) > rank
     return other.last_entry > chosen.ends.get(other.name, 0)
 
 

@@ -45,7 +45,7 @@ class ArchiveSummary(msgspec.Struct, frozen=True):
     every_seconds: float | None = None
     #: The folder that this member's log is being archived to, or "" if unknown.
     folder: str = ""
-    #: Whether two divergent copies of the cluster have been archived concurrently (see `zetcd.core.archive.lines`).
+    #: Whether two divergent copies of the cluster have been archived concurrently (see `zetcd.core.archive.ranks`).
     is_disputed: bool = False
     #: The error from the archiver's most recent step, with paths and URLs omitted. Empty if the step succeeded.
     error: str = ""

@@ -159,14 +159,14 @@ def _is_up_to_date(archive: ArchiveCondition) -> bool:
 
 def _may_choose(archives: dict[MemberHealth, ArchiveCondition]) -> bool:
     """Return whether ``backup choose`` is safe. Members that use different folders may have different entries."""
-    folders = {e.own_folder or e.disputed_line for e in archives.values() if not e.silent_seconds}
+    folders = {e.own_folder or e.disputed_folder for e in archives.values() if not e.silent_seconds}
     return len(folders - {""}) <= 1 and not any(each.is_suspect for each in archives.values())
 
 
 def _unchosen(archives: dict[MemberHealth, ArchiveCondition]) -> Iterator[Finding]:
     running = [each for each in archives.values() if each.own_folder and not each.silent_seconds]
     # The findings about two running clusters have their own advice. One archiver may see a choice before the others.
-    is_contested = any(each.disputed_line or each.replaced_folder for each in running)
+    is_contested = any(each.disputed_folder or each.replaced_folder for each in running)
     if is_contested or not (running and all(each.needs_choice for each in running)):
         return
     if _may_choose(archives):
@@ -183,7 +183,7 @@ def _rivalry(archives: dict[MemberHealth, ArchiveCondition]) -> Iterator[Finding
     if seen is None:
         return
     found = rivalry_finding(seen.replaced_folder, seen.latest_folder, seen.own_folder)
-    own_folders = {each.own_folder or each.disputed_line for each in archives.values()}
+    own_folders = {each.own_folder or each.disputed_folder for each in archives.values()}
     if _may_choose(archives):
         yield found
     elif not {seen.replaced_folder, seen.latest_folder} <= own_folders:
@@ -232,8 +232,10 @@ def _move_steps(roster: Roster) -> tuple[Step, ...]:
 def _dispute(archives: dict[MemberHealth, ArchiveCondition], roster: Roster) -> Iterator[Finding]:
     # Ignore stopped archivers, because they may still be reporting a conflict that has since been resolved.
     running = [each for each in archives.values() if not each.silent_seconds]
-    line = next((e.disputed_line for e in running or archives.values() if e.disputed_line), "")
-    if not line:
+    folder = next(
+        (e.disputed_folder for e in running or archives.values() if e.disputed_folder), ""
+    )
+    if not folder:
         return
     if not _may_choose(archives):
         text = (
@@ -258,7 +260,7 @@ def _dispute(archives: dict[MemberHealth, ArchiveCondition], roster: Roster) -> 
         ),
         Step(
             "If this cluster is the correct copy, run:",
-            f"zetcd backup choose ARCHIVE {shlex.quote(printable(line))}",
+            f"zetcd backup choose ARCHIVE {shlex.quote(printable(folder))}",
         ),
     )
     yield Finding(BACKUP_DISPUTED, Severity.CRITICAL, text, steps)

@@ -85,4 +85,4 @@ def test_a_copy_that_may_not_have_a_folder_stops_and_writes_nothing(server, copy
 def test_credentials_that_allow_nothing_are_an_error(server) -> None:
     server.allowed = ()
     with pytest.raises(PermissionError):
-        StoredArchive(open_store(URL, "--to"), CLUSTER).lineages()
+        StoredArchive(open_store(URL, "--to"), CLUSTER).ranking()

@@ -13,12 +13,12 @@ from zetcd.core.archive.choice import (
     default_folder,
     ends_of,
 )
-from zetcd.core.archive.lines import Lineage
+from zetcd.core.archive.ranks import RankedFolder
 
 
 def folder(name, last_entry, *, chosen=0, ends=None, began=0, changed=0, disputes=()):
-    lineage = Lineage(max(began, chosen), name, chosen_rank=chosen, disputes=disputes)
-    return Folder(name, lineage, last_entry, changed, ends)
+    ranked = RankedFolder(max(began, chosen), name, chosen_rank=chosen, disputes=disputes)
+    return Folder(name, ranked, last_entry, changed, ends)
 
 
 B = folder("b", 5, chosen=100, ends={"a": 9})

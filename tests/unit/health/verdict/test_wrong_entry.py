@@ -32,7 +32,7 @@ def commands(found):
 
 def archives(folder, *, is_disputed=False, **fields):
     line = folder if is_disputed else ""
-    return {"archive": ArchiveCondition(own_folder=folder, disputed_line=line, **fields)}
+    return {"archive": ArchiveCondition(own_folder=folder, disputed_folder=line, **fields)}
 
 
 @pytest.mark.parametrize(

@@ -15,14 +15,14 @@ import structlog
 from zetcd.backup.continuity import HistoryDiverged, LogInfo, archive_to_continue, compare
 from zetcd.backup.repository import StoredArchive
 from zetcd.core.archive.cover import restore_chains
-from zetcd.core.archive.lines import (
-    Lineage,
+from zetcd.core.archive.manifests import HistoryRecord
+from zetcd.core.archive.ranks import (
+    RankedFolder,
     dispute_name,
     is_disputed,
     next_rank,
     next_suffix,
 )
-from zetcd.core.archive.manifests import HistoryRecord
 from zetcd.errors import ArchiveMismatch
 
 
@@ -38,9 +38,9 @@ class _Match(Enum):
     UNKNOWN = auto()
 
 
-def has_forked(lines: list[Lineage], history: str) -> bool:
+def has_forked(ranking: list[RankedFolder], history: str) -> bool:
     """Return whether a history has forked."""
-    return any(each.fork_index and each.history == history for each in lines)
+    return any(each.fork_index and each.history == history for each in ranking)
 
 
 def folder_for(archive: StoredArchive, log: LogInfo, *, without: str = "") -> StoredArchive:
@@ -58,42 +58,44 @@ def folder_for(archive: StoredArchive, log: LogInfo, *, without: str = "") -> St
     """
     if not log.history:
         return archive_to_continue(archive, log)
-    lines = archive.lineages(log.history)
-    if has_forked(lines, log.history):
-        return _find_fork(archive, lines, log, without) or _new_lineage(archive, lines, log)
+    ranking = archive.ranking(log.history)
+    if has_forked(ranking, log.history):
+        return _find_fork(archive, ranking, log, without) or _new_fork(archive, ranking, log)
     only = archive_to_continue(archive.of_history(""), log)
     if only.name == without or _match(only, log) is _Match.DIFFERENT:
-        return _new_lineage(archive, lines, log)
+        return _new_fork(archive, ranking, log)
     return only
 
 
 def _find_fork(
-    archive: StoredArchive, lines: list[Lineage], log: LogInfo, without: str
+    archive: StoredArchive, ranking: list[RankedFolder], log: LogInfo, without: str
 ) -> StoredArchive | None:
     """Find the folder that matches this log.
 
     Try the folder where the log was last archived, then the current folder, then the rest.
     """
-    own = [each for each in reversed(lines) if each.history == log.history]
+    own = [each for each in reversed(ranking) if each.history == log.history]
     folders = {each: archive.of_history(each.suffix) for each in own}
     last = next((each for each in own if folders[each].name == log.folder), None)
-    fits: dict[Lineage | None, _Match] = {}
-    for line in sorted(own, key=lambda each: each != last):
-        folder = folders[line]
-        fit = fits[line] = _Match.DIFFERENT if folder.name == without else _match(folder, log, line)
-        if fit is _Match.SAME or (fit is _Match.UNFILLED and line == last):
+    fits: dict[RankedFolder | None, _Match] = {}
+    for ranked in sorted(own, key=lambda each: each != last):
+        folder = folders[ranked]
+        fit = fits[ranked] = (
+            _Match.DIFFERENT if folder.name == without else _match(folder, log, ranked)
+        )
+        if fit is _Match.SAME or (fit is _Match.UNFILLED and ranked == last):
             return folder
     # No folder could be matched by comparing entries. This can happen after the member receives a snapshot, in which
     # case it belongs to the fork that is known to be active. However, a log that has moved out of its history's
     # original folder never moves back.
     would_return = last is not None and not own[0].fork_index
-    likely = last if is_disputed(lines) or would_return else own[0]
+    likely = last if is_disputed(ranking) or would_return else own[0]
     if likely and fits[likely] is _Match.UNKNOWN and fits.get(last) is not _Match.DIFFERENT:
         return folders[likely]
     return next((folders[each] for each in own if fits[each] is _Match.UNFILLED), None)
 
 
-def _match(folder: StoredArchive, log: LogInfo, line: Lineage | None = None) -> _Match:
+def _match(folder: StoredArchive, log: LogInfo, ranked: RankedFolder | None = None) -> _Match:
     contents = folder.contents()
     try:
         if compare(folder, contents, log):
@@ -101,13 +103,13 @@ def _match(folder: StoredArchive, log: LogInfo, line: Lineage | None = None) -> 
     except HistoryDiverged:
         return _Match.DIFFERENT
     reached = max((each.last for each in restore_chains(contents)), default=0)
-    is_unfilled = line is not None and line.fork_index > 0 and reached <= line.fork_index
+    is_unfilled = ranked is not None and ranked.fork_index > 0 and reached <= ranked.fork_index
     return _Match.UNFILLED if is_unfilled else _Match.UNKNOWN
 
 
-def _new_lineage(archive: StoredArchive, lines: list[Lineage], log: LogInfo) -> StoredArchive:
-    folder = archive.of_history(next_suffix(lines, log.history))
-    rank = next_rank(lines, time.time_ns() // 1_000_000)
+def _new_fork(archive: StoredArchive, ranking: list[RankedFolder], log: LogInfo) -> StoredArchive:
+    folder = archive.of_history(next_suffix(ranking, log.history))
+    rank = next_rank(ranking, time.time_ns() // 1_000_000)
     try:
         folder.records.claim(HistoryRecord(log.history, rank, fork_index=max(log.committed, 1)))
     except PermissionError as error:
@@ -124,9 +126,9 @@ def _new_lineage(archive: StoredArchive, lines: list[Lineage], log: LogInfo) -> 
 
 def dispute_if_not_current(folder: StoredArchive) -> bool:
     """Mark the archive as disputed if this folder is not the current one. Return whether the archive is disputed."""
-    lines = folder.lineages()
-    if len(lines) < 2 or lines[-1].suffix == folder.suffix:
-        return is_disputed(lines)
-    if not is_disputed(lines):
-        folder.put_claim(dispute_name(lines[-1]))
+    ranking = folder.ranking()
+    if len(ranking) < 2 or ranking[-1].suffix == folder.suffix:
+        return is_disputed(ranking)
+    if not is_disputed(ranking):
+        folder.put_claim(dispute_name(ranking[-1]))
     return True

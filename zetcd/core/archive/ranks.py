@@ -1,15 +1,14 @@
-"""Decides which of a cluster's archive folders is current, and detects when two are in use at once.
+"""Orders the folders of one cluster id, and detects when two are in use at once.
 
-Each folder contains one *line*, meaning one lineage of the cluster's data. A restore starts a new history, and
-therefore a new line. A cloned disk keeps its history id, but becomes a separate line at the first entry that differs
-from the original.
+A recovery starts a new history, and therefore a new folder. A cloned disk keeps its history id, but *forks* into a
+separate folder at the first entry that differs from the original.
 
-The most recently started lineage (*line*) is the *current* one, and is assumed to have replaced the others. If another
-line is still being written, its archiver *disputes* the current line until an administrator chooses between them.
-Choices and disputes are recorded in object names::
+The folder that was begun or chosen last has the highest rank, and is the *current* one. If another folder's cluster
+still runs, its archiver *disputes* the current one until an administrator chooses between them. Being current does not
+make a folder the default, which only `zetcd.core.archive.choice` decides. Ranks are recorded in object names::
 
     lines/chosen-<rank>      this folder now has the given rank
-    lines/disputes-<rank>    this line was active while the folder with the given rank was current
+    lines/disputes-<rank>    this folder's cluster ran while the folder with the given rank was current
 """
 
 from __future__ import annotations
@@ -31,10 +30,10 @@ _CLAIM: Final = re.compile(rf"{FOLDER}(chosen|disputes)-([0-9a-f]{{16}})", re.AS
 _FORK_MISSES_MAX: Final = 4
 
 
-class Lineage(NamedTuple):
-    """One lineage of a cluster's data, as recorded in one archive folder."""
+class RankedFolder(NamedTuple):
+    """A folder's history, and its place among the folders of its cluster id."""
 
-    #: The time at which this lineage was started or last chosen, in milliseconds since 1970. The lineage with the
+    #: The time at which this folder was started or last chosen, in milliseconds since 1970. The folder with the
     #: highest rank is the current one. The first folder has rank 0 until it is chosen.
     rank: int
     #: The part of the folder's name after the cluster id; empty for the first folder.
@@ -45,7 +44,7 @@ class Lineage(NamedTuple):
     fork_index: Index = 0
     #: The rank of this folder's latest choice, or 0 if it was never chosen.
     chosen_rank: int = 0
-    #: The ranks of other lineages that were current while this one was still being written.
+    #: The ranks of other folders that were current while this one was still being written.
     disputes: tuple[int, ...] = ()
 
     @property
@@ -54,11 +53,11 @@ class Lineage(NamedTuple):
         return self.chosen_rank > 0
 
 
-def lineage_of(suffix: str, record: HistoryRecord | None, names: Iterable[str]) -> Lineage:
-    """Build the `Lineage` for a folder from its history record and its object names."""
+def ranked_folder(suffix: str, record: HistoryRecord | None, names: Iterable[str]) -> RankedFolder:
+    """Build the `RankedFolder` for a folder from its history record and its object names."""
     claims = [(each[1], int(each[2], 16)) for each in filter(None, map(_CLAIM.fullmatch, names))]
     chosen = [rank for kind, rank in claims if kind == "chosen"]
-    return Lineage(
+    return RankedFolder(
         rank=max([record.began_ms if record and suffix else 0, *chosen]),
         suffix=suffix,
         history=record.history_id if record else "",
@@ -68,22 +67,22 @@ def lineage_of(suffix: str, record: HistoryRecord | None, names: Iterable[str]) 
     )
 
 
-def is_disputed(lines: Sequence[Lineage]) -> bool:
-    """Return whether another lineage was being written at the same time as the current one."""
-    return any(each != max(lines) and max(lines).rank in each.disputes for each in lines)
+def is_disputed(ranking: Sequence[RankedFolder]) -> bool:
+    """Return whether another folder was being written at the same time as the current one."""
+    return any(each != max(ranking) and max(ranking).rank in each.disputes for each in ranking)
 
 
-def next_rank(lines: Iterable[Lineage], wall_ms: int) -> int:
+def next_rank(ranking: Iterable[RankedFolder], wall_ms: int) -> int:
     """Return a rank higher than all existing ranks, even if there is clock skew between machines."""
-    return max([wall_ms, *(each.rank + 1 for each in lines)])
+    return max([wall_ms, *(each.rank + 1 for each in ranking)])
 
 
-def next_suffix(lines: Iterable[Lineage], history: str) -> str:
-    """Return the folder suffix for a new lineage in the given history.
+def next_suffix(ranking: Iterable[RankedFolder], history: str) -> str:
+    """Return the suffix for a new fork in the given history.
 
-    All archivers for that lineage compute the same suffix.
+    All archivers for that fork compute the same suffix.
     """
-    taken = {each.suffix for each in lines if each.history}
+    taken = {each.suffix for each in ranking if each.history}
     return next(each for each in _fork_suffixes(history) if each not in taken)
 
 
@@ -92,11 +91,11 @@ def _fork_suffixes(history: str) -> Iterator[str]:
         yield hashlib.sha256(f"{history}/{number}".encode()).hexdigest()[:SHORT_DIGITS]
 
 
-def likely_suffixes(lines: Iterable[Lineage], history: str) -> list[str]:
-    """Return the likely folder suffixes of a history's other lineages, for use if folders cannot be listed."""
+def likely_suffixes(ranking: Iterable[RankedFolder], history: str) -> list[str]:
+    """Return the likely suffixes of a history's other folders, for use if folders cannot be listed."""
     if not history:
         return [""]
-    taken = {each.suffix for each in lines}
+    taken = {each.suffix for each in ranking}
     forks = (each for each in _fork_suffixes(history) if each not in taken)
     return ["", history[:SHORT_DIGITS], *islice(forks, _FORK_MISSES_MAX)]
 
@@ -106,6 +105,6 @@ def chosen_name(rank: int) -> str:
     return f"{FOLDER}chosen-{rank:016x}"
 
 
-def dispute_name(current: Lineage) -> str:
-    """Return the name of the marker object that records a conflict with the current lineage."""
+def dispute_name(current: RankedFolder) -> str:
+    """Return the name of the marker object that records a conflict with the current folder."""
     return f"{FOLDER}disputes-{current.rank:016x}"
