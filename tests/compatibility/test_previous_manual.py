@@ -20,6 +20,8 @@ from zetcd.config.tree import SECTIONS, Config
 pytestmark = pytest.mark.skipif(
     not released.is_in_history(RELEASES[PREVIOUS_RELEASE]), reason="needs the git history"
 )
+#: Commands for which "Before you upgrade" gives a step.
+REMOVED = ("zetcdutl revision-bump",)
 
 
 @cache
@@ -79,7 +81,11 @@ def flags_of(path):
 
 @pytest.mark.parametrize("page", ["commands", "zetcdctl-commands"])
 def test_every_command_has_its_flags(page):
-    shown = {path: text for path, text in sections(page) if path.split()[0] in PROGRAMS}
+    shown = {
+        path: text
+        for path, text in sections(page)
+        if path.split()[0] in PROGRAMS and path not in REMOVED
+    }
     assert len(shown) > 30
     assert [path for path in shown if flags_of(path) is None] == []
     missing = [

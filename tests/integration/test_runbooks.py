@@ -8,7 +8,8 @@ from pathlib import Path
 import pytest
 
 from tests.integration.checkpointing import last_opened
-from tests.integration.cluster import PATIENCE_SECONDS, Cluster, Node, client_of, wait_until
+from tests.integration.cluster import PATIENCE_SECONDS, Cluster, client_of, wait_until
+from tests.integration.kubeadm_backup import copy_over, roll_back
 from zetcd.client import Client
 from zetcd.commands.zetcdutl.main import run
 from zetcd.common.revisions import DEFAULT_BUMP
@@ -44,19 +45,6 @@ def test_a_restore_by_exchanging_member_is_refused_until_it_is_whole(tmp_path: P
         node.start_serving()
         with client_of(cluster) as client:
             assert client.get(b"key").kvs[0].value == b"saved"
-
-
-def copy_over(source: Path, target: Path) -> None:
-    """Copy a directory as kubeadm does, overwriting files in place and never deleting any."""
-    ignore = shutil.ignore_patterns("run")
-    shutil.copytree(
-        source, target, ignore=ignore, copy_function=shutil.copyfile, dirs_exist_ok=True
-    )
-
-
-def roll_back(node: Node, backup: Path) -> None:
-    shutil.rmtree(node.data_dir / "member")
-    copy_over(backup, node.data_dir)
 
 
 def write_segments(client: Client) -> None:

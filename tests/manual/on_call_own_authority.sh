@@ -21,4 +21,3 @@ cp deploy/zetcd-backup-proof.service /etc/systemd/system/
 systemctl start zetcd-backup-proof
 zetcd backup revert "$ARCHIVE" greet --prefix --leased-keys skip --to-time "1 second ago"
 zetcd backup restore --from "$ARCHIVE" --to-time "1 second ago" --data-dir a-second-ago
-zetcdutl revision-bump 7

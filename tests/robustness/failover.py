@@ -164,7 +164,8 @@ class Failovers:
         with new.run("promote", "--lose-writes", number=self._number) as command:
             said = command.stdout.read()
         assert command.returncode == 0, said
-        disaster.revision = record_of(new.configs[0]).revision
+        record = record_of(new.configs[0])
+        disaster.revision, disaster.raised = record.revision, record.attempt
         self._disasters.append(disaster)
         self._balancer.wait_turned(new)
         self._start_holder()

@@ -26,7 +26,6 @@ from tests.robustness.checkers.whole_history import (
 from tests.robustness.cutover import LockingLoad
 from tests.robustness.history import PREFIX, Outcome, WatchRecord
 from zetcd.client.watch_stream import WatchCompacted
-from zetcd.core.standby import FORCED_REVISIONS
 from zetcd.errors import IsStandby, ZetcdError
 
 URL = f"http://127.0.0.1:{BALANCER_PORT}"
@@ -46,12 +45,10 @@ class Disaster:
     ended: float = math.inf
     #: The latest revision that the standby had replicated.
     revision: int = 0
+    #: The revision at which the promoted cluster continued.
+    raised: int = 0
     #: The lost primary's history since the previous disaster, including the revisions that were lost.
     changes: Changes = field(default_factory=dict)
-
-    @property
-    def raised(self):
-        return self.revision + FORCED_REVISIONS
 
     def loses(self, revision):
         return self.revision < revision < self.raised

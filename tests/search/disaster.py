@@ -23,8 +23,9 @@ def forced(world, at, *, is_rehearsal):
     record, revision = world.clusters[at].record, world.clusters[at].revision
     for action in (Action.DEMOTE, Action.FORCE):
         world = deliver(world, at, SwitchRequest(action, record.attempt, record.peer, revision))
-    world = world.having(at, world.clusters[at]._replace(revision=revision + FORCED_REVISIONS))
-    return world if is_rehearsal else deliver(world, at, claim(world.clusters[at].record))
+    raised = revision + FORCED_REVISIONS
+    world = world.having(at, world.clusters[at]._replace(revision=raised))
+    return world if is_rehearsal else deliver(world, at, claim(world.clusters[at].record, raised))
 
 
 class DisasterSearch(Search):

@@ -9,7 +9,7 @@ import pytest
 from msgspec.structs import replace
 
 from tests.search.disaster import DisasterSearch
-from zetcd.standby.two_primaries import claim, step_down
+from zetcd.standby.two_primaries import step_down
 
 
 def test_no_order_of_events_stops_the_wrong_cluster():
@@ -19,9 +19,7 @@ def test_no_order_of_events_stops_the_wrong_cluster():
 
 
 def needs_no_claim(old, new):
-    return step_down(
-        old, new._replace(record=replace(new.record, attempt=claim(new.record).attempt))
-    )
+    return step_down(old, new._replace(record=replace(new.record, attempt=new.revision)))
 
 
 def ignores_a_second_promotion(old, new):

@@ -72,8 +72,7 @@ from zetcd.supervision.identity import resolve_identity
 from zetcd.supervisor import Supervisor, actor_addresses
 from zetcd.telemetry import etcd_lines
 from zetcd.telemetry import log as telemetry
-lazy from zetcd.offline.check.member_lock import MemberPaths
-lazy from zetcd.offline.overwritten import roll_back_to_copy
+lazy from zetcd.offline.put_back import return_to_copy
 
 #: The number of file descriptors that an actor needs on top of its client connections, including a safety margin.
 _DESCRIPTORS_SPARE: Final = 200
@@ -256,7 +255,7 @@ def _supervise(config: Config, program: ActorProgram, signals: int, launch: _Lau
     refuse_mixed_directories(_parts(config))
     prepare_directory(Path(config.wal_dir), "wal-dir")
     if is_overwritten(_parts(config)):
-        roll_back_to_copy(MemberPaths.of_config(config))
+        return_to_copy(config)
     spare = fallback_runtime_dir(config)
     clear_fallback_sockets(spare)
     runtime_dir = socket_directory(Path(config.runtime_dir), spare)

@@ -70,6 +70,8 @@ class Recovery(NamedTuple):
     bump: int | None = None
     #: The highest revision that clients are known to have seen, apart from the copy's own.
     above: Revision = 0
+    #: Whether a forced cluster may keep its leases renewable if the disk has no room to end them.
+    accepts_old_leases: bool = False
 
     @property
     def is_move(self) -> bool:

@@ -31,9 +31,10 @@ from zetcd.common.revisions import DEFAULT_BUMP
 from zetcd.common.scalars import NodeID, Revision
 from zetcd.messages.standby import Phase, StandbyRecord, SwitchAction, SwitchRequest
 
-#: Number of revisions that a forced promotion skips. This is more than the source could have written since the last
-#: contact.
+#: Number of revisions that applying FORCE skips, in every release. A bump in the same entry adds the rest.
 FORCED_REVISIONS: Final = DEFAULT_BUMP
+#: More cutover attempts than ever follow a claim, but only a tenth of a second of the clock's floor.
+_LATER_ATTEMPTS_MAX: Final = 10_000
 
 #: The phase that a standby or primary must be in for each action. FORCE is allowed in any phase.
 _REQUIRED_PHASE: Final = {
@@ -76,6 +77,16 @@ def switch(
         return replace(record, attempt=request.attempt), ""
     refusal = _refusal(record, request) or _not_ready_reason(record, request, members, revision)
     return (record, refusal) if refusal else (_next_record(record, request, revision), "")
+
+
+def has_claim(record: StandbyRecord) -> bool:
+    """Return whether a force-promoted cluster has recorded that it replaces its source (`standby.two_primaries`)."""
+    return record.is_forced and record.attempt >= record.revision + FORCED_REVISIONS
+
+
+def raised_revision(record: StandbyRecord) -> Revision:
+    """Return a revision that a forced promotion is known to have reached. Only a claim tells how far it went."""
+    return max(record.revision + FORCED_REVISIONS, record.attempt - _LATER_ATTEMPTS_MAX)
 
 
 def unconfirmed(record: StandbyRecord, members: Sequence[NodeID]) -> list[NodeID]:

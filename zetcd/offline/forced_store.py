@@ -11,7 +11,7 @@ from zetcd.common.keys.encryption import keys_of_environment
 from zetcd.common.revisions import MOVE, Recovery
 from zetcd.core.apply.recovery import bump_entry, end_leases
 from zetcd.core.apply.standby_record import load_record
-from zetcd.errors import DiskFailed
+from zetcd.errors import DiskFailed, ForceRefused
 from zetcd.health.survivor import RecoverySource
 from zetcd.messages.raft import EntryType, LogEntry, SnapshotMetadata
 from zetcd.offline.check import store as stopped_store
@@ -38,8 +38,6 @@ def recover_survivor(
 ) -> tuple[Outcome, FinishCheckpoint | None]:
     """Return the outcome, and a draft of a checkpoint that has it if a log entry is not enough.
 
-    A full disk must not block a recovery, so the leases stay if the store cannot be copied.
-
     Args:
         stack: removes an unfinished checkpoint. The member's files stay as they are until it is completed.
         survey: the member's files.
@@ -47,6 +45,7 @@ def recover_survivor(
         recovered: the store with all of the member's data, if the caller has opened it.
 
     Raises:
+        ForceRefused: the disk has no room to copy the store, and ``recovery`` does not accept old leases.
         MissingEncryptionKey, OSError, DiskFailed: the store must be copied, but the key is missing or the disk failed.
     """
     if recovery.is_move:
@@ -62,6 +61,13 @@ def recover_survivor(
     except (OSError, DiskFailed) as error:
         if lack_of_space(error) is None:
             raise
+        if not recovery.accepts_old_leases:
+            raise ForceRefused(
+                f"the disk of {survey.paths.data_dir} has no room for two copies of the store, which it takes to end "
+                "the old leases. No changes were made. Make room and try again, or add --accept-old-leases to zetcdutl "
+                "force-new-cluster or zetcd recover. A client may then keep a lock that it has lost, so restart the "
+                "clients that hold locks"
+            ) from error
         outcome = outcome or _outcome_of_base(survey, recovery)
         return outcome._replace(has_ended_leases=False, lacked_space=True), None
 

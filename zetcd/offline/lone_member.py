@@ -64,6 +64,7 @@ from zetcd.runtime.files.log_options import LogOptions
 from zetcd.runtime.files.log_storage import open_log
 from zetcd.runtime.files.repair_ledger import LEDGER_NAME
 from zetcd.runtime.files.runtime_directory import DataDirectory
+from zetcd.runtime.files.stamps import MemberDirectories, stamp_start
 from zetcd.runtime.files.unlisted import accept_alone
 from zetcd.runtime.lmdb import trust as lmdb_trust
 from zetcd.supervision.repair_files import OTHER_VOTERS_NAME
@@ -120,7 +121,7 @@ def force_single_member(
     Args:
         paths: the member's directories.
         recovery: what happens to the revision, the history and the leases. An intact lone member is changed only if
-            it names a revision to start above.
+            it names a revision to start above, or if its directory was overwritten with a copy.
         min_index: the minimum log index that must be recovered. If it is 0, the operation fails when the log is damaged
             or entries are known to be lost.
         progress: a callback for progress updates.
@@ -141,21 +142,45 @@ def force_single_member(
         remove_rebuilt_stores(paths.data_dir)
         paths.save_store()
         survey = stack.enter_context(closing(Survey(paths, progress)))
-        if survey.is_overwritten and survey.recovery.recoverable.index >= max(min_index, 1):
+        is_put_back = survey.is_overwritten
+        if is_put_back and survey.recovery.recoverable.index >= max(min_index, 1):
             with as_owner_of(owned):
                 roll_back_to_copy(paths)
             survey = stack.enter_context(closing(Survey(paths, progress)))
-        identity = _checked_identity(survey, min_index)
+        _refuse_loss(survey, min_index)
         with as_owner_of(owned):
             accept_alone(paths.data_dir)
             return _force(
                 survey,
-                identity,
                 recovery,
+                is_put_back=is_put_back,
                 accepts_new_log=min_index > 0,
                 adds_successors=adds_successors,
                 moved=moved or {},
             )
+
+
+def force_put_back_member(paths: MemberPaths) -> ForcedCluster | None:
+    """Recover an only voter that `roll_back_to_copy` has rolled back. The caller has locked its data directory.
+
+    Nobody is there to pass a flag, so the leases stay renewable if the disk has no room to end them.
+
+    Returns:
+        None if the copy lacks committed entries, whose loss only an administrator may accept.
+    """
+    remove_rebuilt_stores(paths.data_dir)
+    with closing(Survey(paths)) as survey:
+        end = survey.recovery.recoverable
+        if survey.identity is None or not end.index or end.lost_entries:
+            return None
+        return _force(
+            survey,
+            Recovery(accepts_old_leases=True),
+            is_put_back=True,
+            accepts_new_log=True,
+            adds_successors=False,
+            moved={},
+        )
 
 
 def _log_file(paths: MemberPaths) -> Path:
@@ -167,8 +192,8 @@ def _log_file(paths: MemberPaths) -> Path:
     return paths.wal_dir / HISTORY_NAME
 
 
-def _checked_identity(survey: Survey, min_index: Index) -> Identity:
-    """Check that the member can recover as much data as the administrator expects, and return its identity."""
+def _refuse_loss(survey: Survey, min_index: Index) -> None:
+    """Check that the member can recover as much data as the administrator expects."""
     end = survey.recovery.recoverable
     if survey.log is None and has_newer_format(_FILES, str(survey.paths.wal_dir)):
         raise WalCorruption(
@@ -186,18 +211,19 @@ def _checked_identity(survey: Survey, min_index: Index) -> Identity:
     # A damaged log may have lost its tail, including the latest commit index.
     if (end.lost_entries or survey.log is None) and not min_index:
         raise unaccepted_loss(survey, "zetcdutl force-new-cluster")
-    return survey.identity
 
 
 def _force(
     survey: Survey,
-    identity: Identity,
     recovery: Recovery,
     *,
+    is_put_back: bool,
     accepts_new_log: bool,
     adds_successors: bool,
     moved: Mapping[NodeID, tuple[str, ...]],
 ) -> ForcedCluster:
+    identity = survey.identity
+    assert identity is not None
     log, own = _sufficient_log(survey), identity.member_id
     needs_new_log = log is None or (log.index.log_identity.is_recovering and accepts_new_log)
     with ExitStack() as stack:
@@ -211,7 +237,7 @@ def _force(
         else:
             conf, members = conf_at_end(log), dict(survey.members)
         is_alone = conf == ConfState((own,)) and (log or _starts_unaided(survey, conf))
-        if is_alone and not recovery.above:
+        if is_alone and not (recovery.above or is_put_back):
             return ForcedCluster(identity.cluster_id, own, ())
         if not accepts_new_log:
             _refuse_new_log(survey)
@@ -230,6 +256,9 @@ def _force(
         change = _Change(conf, outcome, finish, succeeded, moved.get(own, ()))
         _clear_repairs(survey.paths)
         _write(survey, identity, change, needs_new_log=needs_new_log)
+    if is_put_back:
+        # The next start must not recover the member again.
+        stamp_start(MemberDirectories(survey.paths.data_dir, survey.paths.wal_dir))
     removed = tuple(members.get(each, Member(each)) for each in other_members(conf, own))
     notes = tuple(outcome.notes(can_repeat=False))
     end = survey.recovery.recoverable

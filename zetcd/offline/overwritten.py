@@ -5,8 +5,9 @@ copies the backup over the remaining files. This can leave torn pages in the sto
 between the end of the backup and any segments that were created later.
 
 The member is rolled back to its state at the time of the copy. Any entries that it acknowledged after that point are
-lost, so it cannot vote until a leader has brought its log up to date. Every step can be retried after a crash, because
-the overwrite remains detectable until the member updates its stamp files on startup.
+lost, so it cannot vote until a leader has brought its log up to date. An only voter has no such leader, and is
+recovered instead (`zetcd.offline.put_back`). Every step can be retried after a crash, because the overwrite remains
+detectable until the stamp files are updated.
 """
 
 from __future__ import annotations
@@ -39,10 +40,14 @@ from zetcd.runtime.files.log_scan import (
 )
 from zetcd.runtime.files.synced_end import SYNCED_NAME
 from zetcd.runtime.lmdb import trust as lmdb_trust
+from zetcd.supervision.repair_files import OTHER_VOTERS_NAME
 
 
-def roll_back_to_copy(paths: MemberPaths) -> None:
+def roll_back_to_copy(paths: MemberPaths) -> bool:
     """Roll back a stopped member's files to the point at which the copy was taken.
+
+    Returns:
+        Whether the member has been the only voter since then, so that its later writes are lost for good.
 
     Raises:
         WalCorruption: the log is damaged from the very beginning.
@@ -55,7 +60,8 @@ def roll_back_to_copy(paths: MemberPaths) -> None:
     end = _end_before_damage(paths.wal_dir)
     aside = "" if end is None else _truncate(paths.wal_dir, *end)
     with closing(read_verified_log(paths)) as log:
-        has_others = any(each != log.member_id for each in _voters(log))
+        voters = _voters(log)
+        has_others = any(each != log.member_id for each in voters)
         if has_others:
             files = OSFileSystem()
             directory = str(paths.wal_dir)
@@ -70,6 +76,9 @@ def roll_back_to_copy(paths: MemberPaths) -> None:
             later_writes="come from the leader" if has_others else "are undone",
             unused_segments=aside,
         )
+        # A copy deletes no file, so this one tells that the cluster has grown since. Its leader will then stop the
+        # member, which a history of its own would prevent.
+        return voters == (log.member_id,) and not exists(paths.wal_dir / OTHER_VOTERS_NAME)
 
 
 def _end_before_damage(wal_dir: Path) -> tuple[str, int] | None:

@@ -21,7 +21,7 @@ from zetcd.operator.names import (
     key_of,
 )
 from zetcd.operator.placement import placement_of
-from zetcd.operator.spec import Backup, Json, SecretName, Spec, Template
+from zetcd.operator.spec import Backup, Json, SecretName, Spec, Template, release_of
 from zetcd.operator.world import ARCHIVE_CHECK, Claim
 
 #: The fields of `Claim` that are stored as annotations.
@@ -277,6 +277,8 @@ def _forcing_flags(order: CreateJob) -> list[str]:
     flags = [] if bump is None else [f"--bump-revision={bump}"]
     if order.above and bump != 0:
         flags.append(f"--above-revision={order.above}")
+    if order.restore.accept_old_leases and release_of(order.template.version) >= (0, 14):
+        flags.append("--accept-old-leases")
     return flags
 
 

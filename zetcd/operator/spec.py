@@ -178,6 +178,8 @@ class Restore(SpecPart, frozen=True):
     at: Point = Point()
     #: The amount to add to the revision, or None to let the restore choose. With 0, history and leases stay too.
     bump_revision: int | None = None
+    #: Whether a survivor may keep its leases renewable if its volume has no room to end them.
+    accept_old_leases: bool = False
 
 
 class Spec(SpecPart, frozen=True):

@@ -4,15 +4,17 @@ from __future__ import annotations
 
 import secrets
 from contextlib import closing, suppress
-from time import monotonic, sleep
+from time import monotonic, sleep, time
 from typing import Final
 
 from msgspec.structs import replace
 
 from zetcd.actors.password_actor import hash_of
+from zetcd.common.revisions import Recovery, clock_floor
+from zetcd.common.scalars import Revision
 from zetcd.config import Config
 from zetcd.core.auth.grants import ROOT
-from zetcd.core.standby import FORCED_REVISIONS
+from zetcd.core.standby import FORCED_REVISIONS, has_claim
 from zetcd.errors import NotConnected
 from zetcd.health.verdict import Standby
 from zetcd.messages.auth import User
@@ -33,11 +35,12 @@ from zetcd.standby.command import (
     PrintLine,
     confirmed_status,
 )
-from zetcd.standby.two_primaries import claim, has_claim
+from zetcd.standby.two_primaries import claim
 from zetcd.supervision.status_query import query_status
 
 #: The longest it can take for a source failure to show up in the health verdict.
 _DETECTION_SECONDS: Final = 8.0
+_DEFAULT: Final = Recovery()
 _NOT_STOPPED_WARNING: Final = (
     "The other cluster will not be stopped, so make sure that "
     "clients use only one of the two clusters."
@@ -45,7 +48,12 @@ _NOT_STOPPED_WARNING: Final = (
 
 
 def promote(
-    config: Config, report: PrintLine, *, loses_writes: bool, is_rehearsal: bool = False
+    config: Config,
+    report: PrintLine,
+    *,
+    loses_writes: bool,
+    is_rehearsal: bool = False,
+    recovery: Recovery = _DEFAULT,
 ) -> None:
     """Report what data a promotion would lose, then promote the cluster if ``loses_writes`` is set.
 
@@ -62,7 +70,7 @@ def promote(
         waits = loses_writes and not is_rehearsal
         standby = _standby(config, report, waits=waits) if record.is_standby else None
         status = member.request(StandbyQuery(wants_leases=True), TIMEOUT_SECONDS)
-        report(_losses(status, standby))
+        report(_losses(status, standby, _first_revision(status, recovery)))
         if not loses_writes:
             raise CommandFailed(
                 "No changes were made. If the other cluster is reachable, use zetcd standby cutover to switch "
@@ -70,10 +78,12 @@ def promote(
                 "if the other cluster must keep serving clients."
             )
         _ensure_administrator(config, member, report)
-        status = _force(member, status)
+        asked = _first_revision(status, recovery)
+        status = _force(member, status, asked)
         report(
             f"Promoted after revision {status.record.revision}. This cluster is now the primary."
         )
+        raised = _reached(status, asked, report, is_timed=recovery.bump is None)
         is_lost = not record.is_standby or (standby is not None and standby.is_source_lost)
         if is_rehearsal:
             report(f"This is a rehearsal. {_NOT_STOPPED_WARNING}")
@@ -83,7 +93,7 @@ def promote(
                 f"{_NOT_STOPPED_WARNING}"
             )
         else:
-            _commit_claim(member, claim(status.record))
+            _commit_claim(member, claim(status.record, raised))
             report(
                 "If the old primary comes back, it will be stopped by the first replicator that "
                 "can reach both clusters. However, replicators cannot stop an etcd cluster. "
@@ -124,12 +134,38 @@ def _staleness(standby: Standby | None) -> str:
     )
 
 
-def _losses(status: StandbyStatus, standby: Standby | None) -> str:
+def _first_revision(status: StandbyStatus, recovery: Recovery) -> Revision:
+    """Return where the promoted cluster starts. It keeps its own id and log, so its term needs no jump."""
+    start = recovery.start(status.revision, 0, time())
+    return max(start.revision, status.revision + FORCED_REVISIONS)
+
+
+def _reached(
+    status: StandbyStatus, asked: Revision, report: PrintLine, *, is_timed: bool
+) -> Revision:
+    """Return the revision that the promotion has reached, and warn if clients could see it fall."""
+    least = status.record.revision + FORCED_REVISIONS
+    if status.revision < asked:
+        report(
+            f"This member runs an earlier release, so the revision has only risen to {least}. If the source was ever "
+            "recovered, clients have seen higher revisions. Restart them."
+        )
+        return least
+    raised = max(asked, least)
+    if is_timed and raised > clock_floor(time() + 1):
+        report(
+            f"Revision {raised} is ahead of this machine's clock. If you recover an older copy before the clock has "
+            "caught up, pass the highest revision that this cluster has reached by then as --above-revision."
+        )
+    return raised
+
+
+def _losses(status: StandbyStatus, standby: Standby | None, revision: Revision) -> str:
     return (
         f"This cluster is at revision {status.revision}. {_staleness(standby)}\n"
         f"Any later writes to cluster {status.record.peer:x} will be lost, "
         "including recent changes to leases and users.\n"
-        f"The revision will be increased by {FORCED_REVISIONS:,} and the history compacted, "
+        f"The revision will rise to about {revision} and the history be compacted, "
         "forcing all watchers to relist.\n"
         f"The {len(status.leases):,} existing leases will not be renewable, "
         "so lock holders will detect that they have lost their locks."
@@ -163,12 +199,13 @@ def _ensure_administrator(config: Config, member: MemberSocket, report: PrintLin
         )
 
 
-def _force(member: MemberSocket, status: StandbyStatus) -> StandbyStatus:
+def _force(member: MemberSocket, status: StandbyStatus, revision: Revision) -> StandbyStatus:
     record = status.record
     # If this cluster is a primary that is on hold for a cutover, demote it first. Its standby has been lost, but may
     # already have served clients.
     for action in [SwitchAction.DEMOTE] * (not record.is_standby) + [SwitchAction.FORCE]:
-        request = SwitchRequest(action, record.attempt, record.peer, status.revision)
+        at = revision if action is SwitchAction.FORCE else status.revision
+        request = SwitchRequest(action, record.attempt, record.peer, at)
         status = member.request(request, TIMEOUT_SECONDS)
         if status.outcome is not Outcome.DONE:
             raise CommandFailed(f"Could not confirm the promotion: {status.reason}. {RETRY_HINT}")

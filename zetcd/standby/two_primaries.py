@@ -1,9 +1,9 @@
 """Detects conflicts between two clusters and decides whether one must step down. Performs no I/O.
 
 A forced promotion does not by itself stop either cluster, since it may only be a drill. If the source has been lost,
-the promoted cluster also commits a *claim*: it sets its attempt number equal to its new revision. This value is a
-billion higher than any number used by a cutover. The claim proves that the promoted cluster has replaced the source.
-The source is then paused and demoted, just as in a cutover.
+the promoted cluster also commits a *claim*: it sets its attempt number equal to its new revision. This value is at
+least a billion higher than any number used by a cutover. The claim proves that the promoted cluster has replaced the
+source. The source is then paused and demoted, just as in a cutover.
 
 Invariants
     - A promoted cluster can stop only the source identified in its claim, and only if that source does not already have
@@ -18,7 +18,7 @@ from __future__ import annotations
 from typing import NamedTuple
 
 from zetcd.common.scalars import Revision
-from zetcd.core.standby import FORCED_REVISIONS
+from zetcd.core.standby import has_claim, raised_revision
 from zetcd.messages.standby import Conflict, Phase, StandbyRecord, SwitchAction, SwitchRequest
 
 
@@ -37,14 +37,9 @@ class ClusterState(NamedTuple):
         return not self.record.is_standby and self.record.phase is Phase.OPEN
 
 
-def claim(record: StandbyRecord) -> SwitchRequest:
-    """Build the request that marks a force-promoted cluster as having replaced its source."""
-    return SwitchRequest(SwitchAction.RESUME, _raised_revision(record), record.peer)
-
-
-def has_claim(record: StandbyRecord) -> bool:
-    """Return whether a cluster was force-promoted and has recorded its `claim`."""
-    return record.is_forced and record.attempt >= _raised_revision(record)
+def claim(record: StandbyRecord, revision: Revision) -> SwitchRequest:
+    """Build the request that marks a cluster, which was force-promoted to ``revision``, as replacing its source."""
+    return SwitchRequest(SwitchAction.RESUME, revision, record.peer)
 
 
 def has_replaced(new: ClusterState, old: ClusterState) -> bool:
@@ -54,8 +49,8 @@ def has_replaced(new: ClusterState, old: ClusterState) -> bool:
         return False
     # If both clusters were force-promoted and ``new`` does not have the other cluster's latest history, an
     # administrator has to choose between them.
-    is_rival = old.record.is_forced and record.revision < _raised_revision(old.record)
-    return old.revision < _raised_revision(record) and not is_rival
+    is_rival = old.record.is_forced and record.revision < raised_revision(old.record)
+    return old.revision < raised_revision(record) and not is_rival
 
 
 def conflict_between(one: ClusterState, other: ClusterState) -> Conflict:
@@ -85,7 +80,3 @@ def own_step_down(
     client could stop this cluster anyway.
     """
     return step_down(own, other) if is_verified or not is_protected else None
-
-
-def _raised_revision(record: StandbyRecord) -> Revision:
-    return record.revision + FORCED_REVISIONS

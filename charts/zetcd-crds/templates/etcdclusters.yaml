@@ -306,6 +306,7 @@ spec:
                       message: "a restore point can only be selected in an archive; remove restore.at"
                   properties:
                     id: {description: A name for this restore. It must differ from the ids of this resource's earlier restores., type: string, maxLength: 63, pattern: *name}
+                    acceptOldLeases: {description: "Continue from a survivor even if its volume has no room to end the old leases. Clients may then keep locks that they have lost.", type: boolean}
                     bumpRevision: {description: "By default, the revision jumps and old leases expire. For a planned move, 0 keeps revisions, history and leases. Any other number is added to the revision.", type: integer, format: int64, minimum: 0, maximum: 1000000000000000}
                     from:
                       description: What to restore from. The default is the cluster's own archive.

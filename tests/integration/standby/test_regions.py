@@ -19,10 +19,13 @@ from tests.integration.standby.commands import STANDBY, expect, typed
 from tests.integration.standby.scene import PASSWORD, Process, Standby, Zetcd
 from zetcd.client import Client
 from zetcd.client.web import TlsOptions
+from zetcd.common.revisions import Recovery
 from zetcd.core.standby import FORCED_REVISIONS
 from zetcd.errors import IsStandby, LeaseNotFound
 from zetcd.health.verdict import Severity
 from zetcd.messages.standby import StandbyQuery
+from zetcd.offline.check.member_lock import MemberPaths
+from zetcd.offline.lone_member import force_single_member
 from zetcd.runtime.standby_socket import MemberSocket
 from zetcd.standby.promotion import promote
 from zetcd.standby.source import SourceOptions
@@ -63,12 +66,19 @@ def test_a_standby_replaces_its_lost_primary_which_stops_when_it_returns(tmp_pat
         west.wait_caught_up()
         with pytest.raises(IsStandby):
             put(new)
+        # The primary is recovered, and is lost before its standby has been seeded again.
         old.kill()
+        force_single_member(MemberPaths.of_config(old.config), Recovery(above=1))
+        west.replicators[0].kill()
+        old.start_serving()
+        seen = put(old)
+        old.kill()
+        west.start_replicator()
         wait_source_lost(new)
         lines = []
         promote(new.config, lines.append, loses_writes=True)
         assert int(re.search(r"(\d+) s ago", "".join(lines))[1]) >= 5
-        assert put(new) > FORCED_REVISIONS
+        assert put(new) > seen > FORCED_REVISIONS
         with west.client() as client, pytest.raises(LeaseNotFound):
             client.keep_alive_once(lease)
         old.start()
@@ -85,7 +95,11 @@ def test_neither_a_rehearsal_nor_an_empty_standby_stops_the_primary(tmp_path):
         archives_and_proves(other, tmp_path / "archive")
         primary.kill()
         wait_source_lost(other)
-        assert typed(*STANDBY, "promote", other.config_path, "--lose-writes", "--rehearsal")[0] == 0
+        rehearsal = (*STANDBY, "promote", other.config_path, "--lose-writes", "--rehearsal")
+        code, said = typed(*rehearsal, "--bump-revision=5")
+        assert (code, str(FORCED_REVISIONS) in said) == (2, True)
+        assert typed(*rehearsal, "--bump-revision=1500000000")[0] == 0
+        assert 1_500_000_000 < put(other) < 1_500_001_000
         # An interrupted promotion leaves the same state, so a second run must not imply that the source is dealt with.
         code, said = typed(*STANDBY, "promote", other.config_path, "--lose-writes")
         assert (code, "not be stopped" in said) == (0, True)

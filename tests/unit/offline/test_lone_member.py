@@ -238,7 +238,9 @@ ON_A_FULL_DISK = """
 mkdir small && mount -t tmpfs -o size=200m none small || exit 77
 cp -a --sparse=never "$1" small/member && rm -r "$1" || exit 1
 fallocate -l $(($(df -k --output=avail small | tail -n 1) - $2))K small/filler
-"$3" force-new-cluster --data-dir small/member --bump-revision 1000 && cp -a small/member "$1"
+force() { "$program" force-new-cluster --data-dir small/member --bump-revision 1000 "$@"; }
+program=$3
+force || { echo "refused with $?" >&2; force --accept-old-leases; } && cp -a small/member "$1"
 """
 
 
@@ -247,7 +249,7 @@ fallocate -l $(($(df -k --output=avail small | tail -n 1) - $2))K small/filler
     ("applied", "free_kib", "ends_leases"),
     [(22, 100, False), (22, 1_600, False), (5, 600, False), (0, 100, False), (22, 100_000, True)],
 )
-def test_a_full_disk_blocks_no_recovery(
+def test_a_full_disk_keeps_the_leases_only_if_the_administrator_accepts_that(
     tmp_path: Path, applied: int, free_kib: int, ends_leases: bool
 ) -> None:
     files = leased(tmp_path, applied, PutRequest(b"large", os.urandom(1 << 20)))
@@ -263,7 +265,12 @@ def test_a_full_disk_blocks_no_recovery(
     if done.returncode == 77 or done.stderr.startswith("unshare:"):
         pytest.skip(f"mounting is not allowed here: {done.stderr.strip()}")
     assert done.returncode == 0, done.stderr
-    assert ("can still be renewed" in done.stderr) != ends_leases
+    said = (
+        f"refused with {ExitCode.DATA_DIR.value}",
+        "--accept-old-leases",
+        "can still be renewed",
+    )
+    assert {each in done.stderr for each in said} == {not ends_leases}
     assert members_of(files) == ConfState((MEMBER_ID,))
     assert revision_and_ended_leases(files, tmp_path) == (1019, [ends_leases])
 

@@ -2,15 +2,19 @@
 
 from __future__ import annotations
 
+import errno
 import shutil
+import time
 
 import pytest
 
-from tests.unit.offline.stopped_member import MEMBERS, files_of, log_of, surveyed
-from zetcd.offline.lone_member import force_single_member
+from tests.unit.offline.stopped_member import MEMBERS, exported_revision, files_of, log_of, surveyed
+from zetcd.common.revisions import Recovery, clock_floor
+from zetcd.offline.lone_member import force_put_back_member, force_single_member
 from zetcd.offline.overwritten import roll_back_to_copy
 from zetcd.offline.rejoin import move_data_aside
 from zetcd.runtime.files.stamps import MemberDirectories, is_overwritten, stamp_start, stamp_stop
+from zetcd.supervision.repair_files import OTHER_VOTERS_NAME
 
 
 def test_an_only_member_starts_from_no_checkpoint_that_its_log_does_not_name(tmp_path):
@@ -80,3 +84,43 @@ def test_a_copy_that_is_unpacked_again_after_a_recovery_is_recognized(tmp_path, 
     assert surveyed(files).index == 10
     stamp_start(parts)
     assert not is_overwritten(parts)
+
+
+def put_back(directory, *members):
+    files = files_of(directory, log_of(*members)[:10])
+    parts = MemberDirectories(files.paths.data_dir, files.paths.wal_dir)
+    stamp_start(parts)
+    copied = parts.log_stamp.read_bytes()
+    stamp_stop(parts)
+    parts.log_stamp.write_bytes(copied)
+    return files, parts
+
+
+@pytest.mark.parametrize(("size", "has_grown"), [(1, False), (1, True), (3, False)])
+def test_only_a_member_that_has_stayed_alone_needs_a_recovery(tmp_path, size, has_grown):
+    files, _ = put_back(tmp_path, *MEMBERS[:size])
+    if has_grown:
+        (files.paths.wal_dir / OTHER_VOTERS_NAME).write_text("2")
+    assert roll_back_to_copy(files.paths) == (size == 1 and not has_grown)
+
+
+@pytest.mark.parametrize("size", [1, 3])
+def test_the_next_start_respects_the_bump_of_a_forced_copy(tmp_path, size):
+    files, parts = put_back(tmp_path / "data", *MEMBERS[:size])
+    force_single_member(files.paths, Recovery(1000))
+    assert not is_overwritten(parts)
+    assert exported_revision(files) == 1011 - size
+
+
+def test_a_lone_member_without_room_for_its_store_still_raises_its_revision(tmp_path, monkeypatch):
+    def fail(**_):
+        raise OSError(errno.ENOSPC, "No space left on device")
+
+    files, _ = put_back(tmp_path / "data", MEMBERS[0])
+    floor = clock_floor(time.time())
+    assert roll_back_to_copy(files.paths)
+    with monkeypatch.context() as patch:
+        patch.setattr("tempfile.TemporaryDirectory", fail)
+        made = force_put_back_member(files.paths)
+    assert "lease revoke" in " ".join(made.notes)
+    assert exported_revision(files) > floor

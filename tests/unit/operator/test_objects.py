@@ -180,6 +180,17 @@ def test_a_restore_job_is_a_recovery_unless_it_is_a_planned_move(source, bump, f
     assert [each for each in words if each.startswith(("--above", "--bump", "--mark"))] == flags
 
 
+@pytest.mark.parametrize(
+    ("version", "accepts", "has_flag"),
+    [("0.14.0", True, True), ("0.14.0", False, False), ("0.13.0", True, False)],
+)
+def test_a_survivor_keeps_old_leases_only_on_request(version, accepts, has_flag):
+    order = Restore("a", Source(survivor="main-0"), accept_old_leases=accepts)
+    create = CreateJob(CLAIM, replace(TEMPLATE, version=version), order)
+    (job,) = manifests.job_pod(OWNER, create)["spec"]["containers"]
+    assert ("--accept-old-leases" in as_the_kubelet_runs_it(job)) == has_flag
+
+
 def test_a_restore_job_passes_text_as_text_starts_over_and_never_repeats_what_it_finished(tmp_path):
     order = Restore("a", Source(archive="s3://bucket"), Point(mark=HOSTILE))
     (job,) = manifests.job_pod(OWNER, CreateJob(CLAIM, TEMPLATE, order))["spec"]["containers"]

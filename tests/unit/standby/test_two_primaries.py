@@ -17,15 +17,22 @@ def promoted(own, peer, revision, attempt=None):
     return ClusterState(
         own,
         StandbyRecord(False, peer, attempt, revision=revision, is_forced=True),
-        revision + BILLION,
+        max(revision + BILLION, attempt - 3),
     )
 
 
 REPLACEMENT = promoted(WEST, EAST, 40)
+FLOOR = 3 * 10**12
+#: Promoted to the clock's floor, with three cutover attempts after its claim.
+AT_THE_FLOOR = promoted(WEST, EAST, 40, attempt=FLOOR + 3)
 #: Each case lists two primaries and the id of the one that must stop, if any.
 PAIRS = {
     "replaced": (PRIMARY, REPLACEMENT, EAST),
     "replaced in turn": (promoted(EAST, WEST, BILLION + 40), REPLACEMENT, WEST),
+    "recovered, then replaced": (PRIMARY._replace(revision=FLOOR - 10**6), AT_THE_FLOOR, EAST),
+    "restored from the floor": (PRIMARY._replace(revision=FLOOR), AT_THE_FLOOR, None),
+    "both promoted to the floor": (promoted(EAST, WEST, 50, FLOOR + 10**6), AT_THE_FLOOR, None),
+    "replaced in turn at the floor": (promoted(EAST, WEST, FLOOR), AT_THE_FLOOR, WEST),
     "rehearsal": (PRIMARY, promoted(WEST, EAST, 40, attempt=3), None),
     "rehearsal after a disaster": (
         promoted(EAST, WEST, BILLION + 40, attempt=BILLION + 43),

@@ -35,14 +35,21 @@ class Proposer:
 
         The proposal may still be lost after it has been sent.
         """
+        return self.send(self.batch_of(request, needs))
+
+    def batch_of(self, request: Proposal, needs: Requirement | None) -> ProposalBatch:
+        """Return a new batch with a single request, for `send`."""
         self._last_batch_id += 1
-        batch = ProposalBatch(
+        return ProposalBatch(
             self.origin, self._last_batch_id, (request,), is_internal=True, needs=needs
         )
+
+    def send(self, batch: ProposalBatch) -> int:
+        """Like `propose`, but for a batch from `batch_of`."""
         data: bytes | None = encode(batch)
         # Encrypt only requests that contain secrets. The details that members publish must be readable even by a member
         # that does not have the key.
-        if self._encryption is not None and has_secret(request):
+        if self._encryption is not None and any(map(has_secret, batch.requests)):
             data = self._encryption.encode_for_log(encode(batch))
-        is_sent = data is not None and self._mailbox.send(RAFT, Propose(self._last_batch_id, data))
-        return self._last_batch_id if is_sent else 0
+        is_sent = data is not None and self._mailbox.send(RAFT, Propose(batch.batch_id, data))
+        return batch.batch_id if is_sent else 0

@@ -15,6 +15,7 @@ from zetcd.actors.state_text import role_facts
 from zetcd.common.version import LOG_VERSION_STANDBY, first_release_with
 from zetcd.config import Config
 from zetcd.core.apply import Applier, ApplyOutput
+from zetcd.core.apply.recovery import with_promotion_bump
 from zetcd.core.apply.standby import keys_page, stored_users
 from zetcd.core.apply.standby_record import NO_RECORD
 from zetcd.core.mvcc.backend import Backend
@@ -204,13 +205,17 @@ class StandbyTasks:
                 "all members must be started first"
             )
             self._respond(client, self._status(Outcome.UNKNOWN, reason))
-        elif batch_id := self._proposer.propose(request, _REQUIREMENT):
+        elif batch_id := self._send(request):
             self._waiting[batch_id] = client
             if len(self._waiting) > _WAITING_MAX:
                 self._abandon_request(next(iter(self._waiting)), "too many pending requests")
         else:
             reason = "either the raft process is not running or the members have no encryption key in common"
             self._respond(client, self._status(Outcome.UNKNOWN, reason))
+
+    def _send(self, request: StandbyChange) -> int:
+        batch, applier = self._proposer.batch_of(request, _REQUIREMENT), self._applier
+        return self._proposer.send(with_promotion_bump(batch, applier.role.record, applier.state))
 
     @property
     def _replay_bytes_max(self) -> int:

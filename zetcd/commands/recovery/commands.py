@@ -10,7 +10,7 @@ from pathlib import Path
 import click
 
 from zetcd.commands.progress_bars import ProgressBars
-from zetcd.commands.recovery.options import recovery_from, recovery_options
+from zetcd.commands.recovery.options import OLD_LEASES_OPTION, recovery_from, recovery_options
 from zetcd.commands.recovery.survivor import config_of, default_source
 from zetcd.commands.setup import DIR_OPTION, on_host
 from zetcd.common.revisions import Recovery
@@ -82,6 +82,7 @@ def _moves(
     help="Last log entry that the survivor must have.",
 )
 @recovery_options
+@OLD_LEASES_OPTION
 @click.option(
     "--moved", multiple=True, metavar="ID=URLS", callback=_moves, help="New peer URLs of a member."
 )
@@ -109,6 +110,7 @@ def recover_command(  # noqa: PLR0913 - one for each option
     accept_loss: bool,
     bump_revision: int | None,
     above_revision: int,
+    accept_old_leases: bool,
     wal_dir: str | None,
     yes: bool,
 ) -> None:
@@ -124,7 +126,7 @@ def recover_command(  # noqa: PLR0913 - one for each option
     """
     try:
         if {history, survivor, min_index, bump_revision} == {None} and not (
-            moved or accept_loss or yes or above_revision
+            moved or accept_loss or yes or above_revision or accept_old_leases
         ):
             sys.exit(show_plan([source, *others] if source else [], wal_dir, archive, keep))
         if history is None or survivor is None or min_index is None or others or keep or archive:
@@ -133,7 +135,9 @@ def recover_command(  # noqa: PLR0913 - one for each option
                 "a second source. To print a plan, run zetcd recover without options"
             )
         choice = RecoveryChoice(history, survivor, min_index, moved, accept_loss)
-        recovery = recovery_from(bump_revision, above_revision)
+        recovery = recovery_from(
+            bump_revision, above_revision, accepts_old_leases=accept_old_leases
+        )
         _recover(config_of(source or default_source(), wal_dir), choice, recovery, is_confirmed=yes)
     except (ZetcdError, OSError) as error:
         click.echo(f"Error: {cause_of(error)}", err=True)

@@ -17,11 +17,17 @@ _BUMP: Final = click.option(
     help="Add this amount to the revision. By default, a recovery chooses a revision that no client has seen. Either "
     "way, the history is compacted and the leases expire. For a planned move, pass 0 to keep all three.",
 )
-_ABOVE: Final = click.option(
+ABOVE_OPTION: Final = click.option(
     "--above-revision",
     type=GoRange(0, 2**62),
     default=0,
     help="Start above this revision, even if the clock is wrong.",
+)
+
+OLD_LEASES_OPTION: Final = click.option(
+    "--accept-old-leases",
+    is_flag=True,
+    help="Proceed even if the disk has no room to end the old leases, so that clients can still renew them.",
 )
 
 
@@ -29,10 +35,10 @@ def recovery_options[Decorated: Callable[..., object] | click.Command](
     command: Decorated,
 ) -> Decorated:
     """Add the options whose values `recovery_from` takes."""
-    return _BUMP(_ABOVE(command))
+    return _BUMP(ABOVE_OPTION(command))
 
 
-def recovery_from(bump: int | None, above: int) -> Recovery:
+def recovery_from(bump: int | None, above: int, *, accepts_old_leases: bool = False) -> Recovery:
     """Return what the options ask for.
 
     Raises:
@@ -42,4 +48,4 @@ def recovery_from(bump: int | None, above: int) -> Recovery:
         raise InvalidArgument(
             "--bump-revision 0 keeps the revision, but --above-revision raises it; pass only one of them"
         )
-    return Recovery(bump, above)
+    return Recovery(bump, above, accepts_old_leases)

@@ -9,7 +9,10 @@ from pathlib import Path
 import click
 
 from zetcd.commands.backup.options import FILE, exit_on_error
+from zetcd.commands.flag_commands import GoRange
+from zetcd.commands.recovery.options import ABOVE_OPTION, recovery_from
 from zetcd.commands.standby.options import with_source
+from zetcd.common.revisions import DEFAULT_BUMP
 lazy from zetcd.commands.standby.etcd_process import etcd_behind
 lazy from zetcd.config import Config, load_config
 lazy from zetcd.standby.command import CommandFailed
@@ -67,7 +70,21 @@ def cutover_command(config: Config, source: SourceOptions, *, check: bool) -> No
     is_flag=True,
     help="Never stop the source cluster, even if it is unreachable at the time of the promotion.",
 )
-def promote_command(config_file: Path, *, lose_writes: bool, rehearsal: bool) -> None:
+@click.option(
+    "--bump-revision",
+    type=GoRange(DEFAULT_BUMP, 2**62),
+    help="Add this amount, at least one billion, to the revision. By default, the promotion chooses a revision that no "
+    "client has seen, which needs more than 32 bits.",
+)
+@ABOVE_OPTION
+def promote_command(
+    config_file: Path,
+    bump_revision: int | None,
+    above_revision: int,
+    *,
+    lose_writes: bool,
+    rehearsal: bool,
+) -> None:
     """Promote a standby to primary after losing the source.
 
     Any writes that the standby has not received will be lost. All watchers must relist their keys, and all leases
@@ -78,5 +95,9 @@ def promote_command(config_file: Path, *, lose_writes: bool, rehearsal: bool) ->
     """
     with exit_on_error(), _report_errors():
         promote(
-            load_config(config_file), click.echo, loses_writes=lose_writes, is_rehearsal=rehearsal
+            load_config(config_file),
+            click.echo,
+            loses_writes=lose_writes,
+            is_rehearsal=rehearsal,
+            recovery=recovery_from(bump_revision, above_revision),
         )

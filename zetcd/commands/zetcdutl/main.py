@@ -18,7 +18,7 @@ from zetcd.commands.flag_commands import FlagCommand, FlagGroup, GoRange, intege
 from zetcd.commands.flag_parser import Flag, first_word
 from zetcd.commands.output import finish_output, prepare_streams
 from zetcd.commands.progress_bars import ProgressBars
-from zetcd.commands.recovery.options import recovery_from, recovery_options
+from zetcd.commands.recovery.options import OLD_LEASES_OPTION, recovery_from, recovery_options
 from zetcd.commands.zetcdctl.table import draw
 from zetcd.commands.zetcdutl.files import UnreadableFile, open_snapshot, store_in
 from zetcd.commands.zetcdutl.new_member import (
@@ -35,7 +35,7 @@ from zetcd.commands.zetcdutl.new_member import (
 from zetcd.common.go_text import duration_text, os_error_text, parse_duration, size_text
 from zetcd.common.keys.encryption import EXPORT_NOTE, keys_of_environment
 from zetcd.common.presence import is_dir
-from zetcd.common.revisions import DEFAULT_BUMP, FLOOR_MAX, MOVE, clock_floor
+from zetcd.common.revisions import MOVE
 from zetcd.core.etcd_snapshot import hash_kv, status_of
 from zetcd.errors import ExitCode, InvalidArgument, UnappliedWrites, ZetcdError, cause_of
 from zetcd.messages.raft import HistoryOrigin
@@ -94,12 +94,7 @@ class _Group(FlagGroup):
 
     def full_name(self, ctx: click.Context, typed: str) -> str | None:
         fitting = sorted(name for name in self.commands if name.startswith(typed))
-        # "r" and "re" meant "restore" before "revision-bump" existed.
-        if (
-            len(fitting) > 1
-            and fitting != ["restore", "revision-bump"]
-            and not ctx.resilient_parsing
-        ):
+        if len(fitting) > 1 and not ctx.resilient_parsing:
             raise click.UsageError(f'ambiguous command "{typed}": could be {" or ".join(fitting)}')
         return next(iter(fitting), None)
 
@@ -422,6 +417,7 @@ def defrag(data_dir: Path, wal_dir: Path | None) -> None:
 @click.option("--data-dir", type=_DIRECTORY, required=True)
 @_WAL_DIR
 @recovery_options
+@OLD_LEASES_OPTION
 @_MIN_INDEX
 def force_new_cluster(
     data_dir: Path,
@@ -429,6 +425,8 @@ def force_new_cluster(
     bump_revision: int | None,
     above_revision: int,
     min_index: int,
+    *,
+    accept_old_leases: bool,
 ) -> None:
     """Turn a stopped member into a single-member cluster.
 
@@ -437,7 +435,7 @@ def force_new_cluster(
     The member retains all data that can be recovered from its files, even if some of the files are damaged. Afterward,
     start the member as usual and add new members.
     """
-    recovery = recovery_from(bump_revision, above_revision)
+    recovery = recovery_from(bump_revision, above_revision, accepts_old_leases=accept_old_leases)
     with ProgressBars() as bars:
         made = force_single_member(
             MemberPaths.of_data_dir(data_dir, wal_dir), recovery, min_index, bars.record
@@ -459,17 +457,6 @@ def force_new_cluster(
     )
     for note in made.notes:
         _print_note(note)
-
-
-@root.command("revision-bump")
-@click.argument("highest", type=click.IntRange(0, FLOOR_MAX - DEFAULT_BUMP), default=0)
-def revision_bump(highest: int) -> None:
-    """Print a number to pass to --bump-revision, for example to etcd's own etcdutl.
-
-    zetcd's recoveries do not need it. The number grows with time, so give every member the same result. It exceeds
-    HIGHEST, the highest revision that you know of, by at least one billion.
-    """
-    click.echo(max(clock_floor(time.time()), highest + DEFAULT_BUMP))
 
 
 @root.command("dismiss-history")

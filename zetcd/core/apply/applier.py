@@ -539,7 +539,7 @@ class Applier:
             self.fences.add(self.transaction, fence, entry.index)
             if wants_responses:
                 # Writes replayed from another cluster have no write ids, so their outcome is unknown here.
-                is_own = self.role.was_primary_since(fence.revision)
+                is_own = self.role.was_primary_since(fence.revision, self.state.compact_revision)
                 executed = self._recent.executed(fence) if is_own else None
                 bodies.append(encode(FenceResponse(header, executed is not None, executed or ())))
         return bodies

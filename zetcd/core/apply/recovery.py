@@ -6,16 +6,24 @@ The leases can no longer be renewed, so a client learns at its next renewal that
 
 from __future__ import annotations
 
+import hashlib
+
+from msgspec.structs import replace
+
 from zetcd.common.revisions import MOVE, Recovery, Start
 from zetcd.common.scalars import Term
 from zetcd.common.version import LOG_VERSION_CLUSTER, first_release_with
 from zetcd.core.apply.tables import load_leases, save_lease
 from zetcd.core.mvcc.backend import Table, WriteTransaction
 from zetcd.core.mvcc.lease_key import pack_lease
+from zetcd.core.mvcc.state import StoreState
+from zetcd.core.standby import FORCED_REVISIONS
 from zetcd.messages.codec import encode
+from zetcd.messages.fence import WRITE_ID, Fence
 from zetcd.messages.kv import RevisionBumpRequest
 from zetcd.messages.node import ActorRole, Origin, ProposalBatch, Requirement
 from zetcd.messages.raft import LogIdentity
+from zetcd.messages.standby import StandbyRecord, SwitchAction, SwitchRequest
 
 
 def bump_entry(amount: int) -> bytes:
@@ -46,6 +54,32 @@ def first_entry(log: LogIdentity, now: float) -> bytes:
     """Return the data of the first leader's first entry, which no write or linearizable read can precede."""
     amount = _restored_start(log, now).revision - log.restored_revision
     return bump_entry(amount) if amount > 0 else b""
+
+
+def with_promotion_bump(
+    batch: ProposalBatch, record: StandbyRecord, state: StoreState
+) -> ProposalBatch:
+    """If ``batch`` forces a standby's promotion, add the bump that takes it to the request's ``revision``.
+
+    Every release applies FORCE with the same fixed jump, so the rest must be an ordinary bump. A standby would reject
+    it in an earlier entry, and a write could precede it in a later one. If two members propose the same promotion,
+    the second FORCE is refused, but a second bump would lift the cluster far above the floor. The batch therefore
+    fences its own bump, under a session that all members derive alike.
+    """
+    (request,) = batch.requests
+    if not (type(request) is SwitchRequest and request.action is SwitchAction.FORCE):
+        return batch
+    amount = request.revision - state.current_revision - FORCED_REVISIONS
+    if amount <= 0 or not record.is_standby:
+        return batch
+    promotion = hashlib.sha256(encode((request.peer, request.attempt, record.revision)))
+    session = int.from_bytes(promotion.digest()[:7]) + 1
+    return replace(
+        batch,
+        requests=(request, RevisionBumpRequest(amount)),
+        write_ids=WRITE_ID.pack(0, 0, 0) + WRITE_ID.pack(session, state.consistent_index, 1),
+        fences=(Fence(session, 1),),
+    )
 
 
 def end_leases(transaction: WriteTransaction) -> int:

@@ -22,7 +22,7 @@ from zetcd.core.mvcc.revision import unpack_entry
 from zetcd.core.mvcc.slices import BYTES_PER_KEY, SLICE_KEYS
 from zetcd.core.mvcc.store import StoreWriter
 from zetcd.core.mvcc.view import View
-from zetcd.core.standby import FORCED_REVISIONS
+from zetcd.core.standby import has_claim, raised_revision
 from zetcd.errors import HeldForCutover, IsStandby, ZetcdError
 from zetcd.messages.auth import AuthEnableRequest, AuthState
 from zetcd.messages.base import Message
@@ -71,13 +71,16 @@ class StoredRole:
         """Return the error used to reject requests while the cluster is a standby or on hold for a cutover."""
         return IsStandby() if self.record.is_standby else HeldForCutover()
 
-    def was_primary_since(self, revision: Revision) -> bool:
+    def was_primary_since(self, revision: Revision, compact_revision: Revision) -> bool:
         """Return whether this cluster has been the primary since ``revision``.
 
         If so, no other cluster can have executed a write that was sent after that revision.
         """
         record = self.record
-        last = record.revision + (FORCED_REVISIONS if record.is_forced else 0)
+        last = record.revision
+        if record.is_forced:
+            # Without a claim, only the promotion's compaction shows how far the revision has jumped.
+            last = max(raised_revision(record), 0 if has_claim(record) else compact_revision)
         return not self.is_restricted and (not last or revision > last)
 
     def check(self, request: Message, *, may_set_token_key: bool) -> None:

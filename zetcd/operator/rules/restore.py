@@ -46,6 +46,7 @@ from zetcd.operator.spec import (
 from zetcd.operator.world import Claim, Pod
 
 _FIELDS: Final = {
+    "--accept-old-leases to zetcdutl force-new-cluster or zetcd recover": "acceptOldLeases: true to spec.restore",
     "--cluster": "from.cluster",
     "--from": "the archive",
     "--identity FILE": "from.identity",
@@ -330,7 +331,7 @@ def _start_forcing(cluster: Cluster, claim: Claim) -> Step:
         return step(State.RESTORING, "")
     if asked is None or asked.id != record.restores[-1]:
         asked = Restore(record.restores[-1])
-    order = Restore(asked.id, Source(survivor=record.survivor), bump_revision=asked.bump_revision)
+    order = replace(asked, source=Source(survivor=record.survivor), at=Point())
     if refusal := _refuse_old_version(cluster, order.id):
         # An earlier operator has begun this restore.
         return replace(refusal, is_notice=False)

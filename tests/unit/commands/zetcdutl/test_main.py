@@ -386,7 +386,6 @@ def test_a_file_that_cannot_be_written_is_named(
         ("d", ExitCode.USAGE, "defrag or dismiss-history"),
         ("help snapshot restore", 0, "zetcdutl snapshot restore [OPTIONS]"),
         ("re -h", 0, "zetcdutl restore [OPTIONS]"),
-        ("rev -h", 0, "zetcdutl revision-bump [OPTIONS]"),
     ],
 )
 def test_the_order_and_notation_of_etcdutl(typed, code, said, file, monkeypatch, capsys):
@@ -425,13 +424,6 @@ def test_etcdutl_restores_into_the_directory_of_etcd(file, monkeypatch, capsys):
     link.rename("third")
     link.mkdir()
     assert (run(restore), Path("default.etcd").readlink()) == (0, link)
-
-
-def test_a_revision_bump_is_one_that_a_recovery_accepts(capsys):
-    assert run(["revision-bump"]) == 0
-    assert 10**9 <= int(capsys.readouterr().out) <= 10**15
-    for highest in ("", "x", "-1", str(10**15)):
-        assert run(["revision-bump", highest]) == ExitCode.USAGE
 
 
 def run_after(preparation: str, *arguments: object) -> subprocess.CompletedProcess[str]:

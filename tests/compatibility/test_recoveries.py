@@ -1,4 +1,4 @@
-"""Checks what clients see after a restore or a forced cluster, also if members then run the previous release."""
+"""Checks what clients see after each kind of recovery, also if members then run the previous release."""
 
 from __future__ import annotations
 
@@ -12,10 +12,13 @@ from tests.compatibility import released
 from tests.compatibility.record import PREVIOUS_RELEASE
 from tests.compatibility.restarts import restart
 from tests.integration.cluster import Cluster, Node, assert_same_history, client_of, wait_until
+from tests.integration.kubeadm_backup import copy_over, roll_back
+from tests.integration.standby.scene import Standby, Zetcd
 from zetcd.client import Client
 from zetcd.commands.zetcdutl.main import run
-from zetcd.common.revisions import DEFAULT_BUMP
+from zetcd.common.revisions import DEFAULT_BUMP, clock_floor
 from zetcd.errors import Compacted, LeaseNotFound
+from zetcd.standby.promotion import promote
 
 pytestmark = pytest.mark.integration
 LEASE = 7
@@ -159,3 +162,44 @@ def test_a_forced_cluster_ends_leases_also_for_a_member_of_the_previous_release(
         restart(survivor, previous_release())
         assert_told(survivor, seen + 100)
         assert_same_history(cluster)
+
+
+@pytest.mark.timeout(300)
+def test_members_of_both_releases_agree_on_a_forced_promotion(tmp_path: Path) -> None:
+    with Cluster(tmp_path / "east", 1) as east, Standby(tmp_path / "west", Zetcd(east), 2) as west:
+        current, previous = west.nodes
+        with client_of(east) as client:
+            west.wait_caught_up(take_lock(client))
+        east.kill_all()
+        previous.stop()
+        previous.environment = previous_release()
+        previous.start()
+        wait_until(lambda: west.revision_of(previous), "the previous release has started")
+        west.leader()
+        floor = clock_floor(time.time())
+        promote(current.config, print, loses_writes=True, is_rehearsal=True)
+        seen = assert_told(previous, floor)
+        assert_same_history(west)
+        restart(current, previous_release())
+        assert assert_told(current, floor) == seen + 1 <= clock_floor(time.time())
+        assert_same_history(west)
+
+
+@pytest.mark.timeout(300)
+def test_a_lone_member_that_is_put_back_is_recovered_and_can_be_rolled_back(tmp_path: Path) -> None:
+    with Cluster(tmp_path, 1) as cluster:
+        (node,) = cluster.nodes
+        with client_of(cluster) as client:
+            take_lock(client)
+            copy_over(node.data_dir, tmp_path / "backup")
+            seen = client.put(b"k", b"lost").header.revision
+        for _ in range(2):
+            term = term_after_elections(cluster)
+            node.stop()
+            roll_back(node, tmp_path / "backup")
+            node.start_serving()
+            seen = assert_told(node, seen)
+            assert term_of(node) > term
+        restart(node, {})
+        restart(node, previous_release())
+        assert assert_told(node, 1) == seen + 1, "only the first start raises the revision"
