@@ -12,7 +12,7 @@ from pathlib import Path
 import structlog
 
 from zetcd.backup.repository import StoredArchive
-from zetcd.common.presence import exists
+from zetcd.common.presence import exists, matching
 from zetcd.core.archive.choice import TAKE_OVER_NAME, Folder, default_folder, ends_of
 from zetcd.core.archive.cover import Contents
 from zetcd.core.archive.manifests import ChoiceRecord
@@ -87,11 +87,12 @@ def request_take_over(wal_dir: Path) -> None:
     Raises:
         DataDirMismatch: the directory has no log.
     """
-    log = min(wal_dir.glob("*.wal"), default=None)
+    log = min(matching(wal_dir, "*.wal"), default=None)
     if log is None:
         raise DataDirMismatch(f"{wal_dir} contains no log: restore or force the member first")
-    with as_owner_of(log):
-        (wal_dir / TAKE_OVER_NAME).touch(FILE_MODE)
+    # An exclusive creation follows no link that the member's user may have left for root.
+    with as_owner_of(log), suppress(FileExistsError):
+        (wal_dir / TAKE_OVER_NAME).touch(FILE_MODE, exist_ok=False)
     OSFileSystem().sync_directory(str(wal_dir))
 
 

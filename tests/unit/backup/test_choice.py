@@ -108,7 +108,7 @@ def test_an_idle_original_that_still_runs_ends_a_take_over(place, original, clus
 
 
 def test_a_late_member_does_not_overrule_an_administrator(place, original, cluster):
-    maintain(take_over(cluster(0xB)))
+    maintain(take_over(take_over(cluster(0xB))))
     run("choose", place, original.name)
     assert maintain(take_over(cluster(0xB, "late")))
     assert report(place).chosen == original.name

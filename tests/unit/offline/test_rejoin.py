@@ -19,6 +19,7 @@ from zetcd.commands.recovery.commands import recover_command
 from zetcd.commands.recovery.survivor import survivor_command
 from zetcd.common.revisions import clock_floor
 from zetcd.core.apply.tables import load_members
+from zetcd.core.archive.choice import TAKE_OVER_NAME
 from zetcd.core.mvcc.state import load_state
 from zetcd.core.raft.lone_member import successor_id
 from zetcd.messages.cluster import Member
@@ -26,6 +27,7 @@ from zetcd.messages.raft import ConfState, History, HistoryState
 from zetcd.messages.recovery import Recoverable
 from zetcd.offline.candidates import Candidate, Candidates
 from zetcd.offline.rebuild import open_recoverable_data
+from zetcd.runtime.files.archive_hold import ArchiveHold
 from zetcd.runtime.files.durable import OSFileSystem
 from zetcd.runtime.files.history_file import read_history, write_history_state
 
@@ -59,6 +61,14 @@ def test_the_survivor_gets_a_successor_for_each_other_voter_once(files):
     before = segments(files.paths.wal_dir)
     assert recover(files).exit_code == 0
     assert segments(files.paths.wal_dir) == before
+
+
+@pytest.mark.parametrize("is_archived", [False, True])
+def test_an_archived_survivor_takes_over_the_archive(files, is_archived):
+    if is_archived:
+        ArchiveHold(files.paths.wal_dir).close()
+    assert recover(files).exit_code == 0
+    assert (files.paths.wal_dir / TAKE_OVER_NAME).exists() == is_archived
 
 
 def test_a_survivor_that_lost_power_before_its_batch_finishes_the_recovery(files):

@@ -17,8 +17,11 @@ from zetcd.common.revisions import Recovery
 from zetcd.config.urls import PEER_SCHEMES, parse_url
 from zetcd.errors import ExitCode, ZetcdError, cause_of
 from zetcd.messages.request_text import printable
+lazy from zetcd.backup.choice import request_take_over
 lazy from zetcd.commands.recovery.plan import show_plan
+lazy from zetcd.common.presence import exists
 lazy from zetcd.config import Config
+lazy from zetcd.core.archive.hold import HOLD_NAME
 lazy from zetcd.offline.check.member_lock import MemberPaths
 lazy from zetcd.offline.lone_member import force_single_member
 lazy from zetcd.offline.rejoin import RecoveryChoice, RecoveryTask, move_data_aside, task_of
@@ -182,6 +185,10 @@ def _recover(
                 adds_successors=True,
                 moved=dict(choice.moved),
             )
+        # On a full disk, the recovery goes on, and the verdict asks for the choice.
+        with suppress(OSError):
+            if exists(paths.wal_dir / HOLD_NAME):
+                request_take_over(paths.wal_dir)
         for note in forced.notes:
             click.echo(f"Note: {note}", err=True)
         for each in forced.succeeded:

@@ -312,7 +312,11 @@ def _force(kept: Candidate, seen: Situation) -> Iterator[str]:
         f"On {kept.label}, and nowhere else, run", key + force_line(kept, seen.folders)
     )
     if seen.url:
-        place = ["--data-dir", kept.data_dir, "--wal-dir", kept.wal_dir]
+        place = [
+            "--data-dir",
+            kept.data_dir,
+            *(["--wal-dir", kept.wal_dir] if kept.wal_dir else []),
+        ]
         yield from _step(
             f"On {kept.label}, make the new cluster the default for later restores",
             shlex.join(["zetcd", "backup", "take-over", *place]),

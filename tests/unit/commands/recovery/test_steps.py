@@ -53,6 +53,13 @@ def test_a_plan_exceeds_the_revisions_of_recoveries_that_the_member_missed(other
     assert int(re.search(r"--above-revision (\d+)", said)[1]) == 10**14
 
 
+def test_a_forced_or_restored_cluster_takes_over_the_archive():
+    members, end = (OWN, Candidate("b2", "b")), ArchiveEnd("x", Kinship.SAME, 30)
+    assert "backup take-over --data-dir /data\n" in advice_for(members, [end], "a", "/archive")
+    assert "take-over" not in advice_for(members, [], "a")
+    assert "--to-entry 30 --take-over" in advice_for(members, [end], "x", "/archive")
+
+
 def test_another_machine_is_given_the_same_archive():
     members = Candidate("b2", "b", Recoverable(9, 2)), Candidate("c3", "c")
     assert advice_for(members, [], "b", "/a b").endswith("recover --archive '/a b' --keep b")
