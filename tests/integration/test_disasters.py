@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import re
 import shlex
 import shutil
 import subprocess
@@ -78,8 +79,9 @@ def test_one_command_for_each_member_recovers_from_old_copies(tmp_path: Path) ->
             node.start()
 
         def printed_command(node: Node) -> list[str]:
-            last = shlex.split(zetcd("survivor", node.config_path).output.splitlines()[-1])
-            return last[1:-1] if last[:2] == ["zetcd", "recover"] else []
+            plan = zetcd("recover", node.config_path).output
+            found = re.search(r"zetcd (recover --history .*)", plan)
+            return shlex.split(found[1])[:-1] if found else []
 
         (finding,) = wait_until(lambda: findings(cluster.nodes[0], "logs-outdated"), "the cause")
         assert finding.steps[0].command == "zetcd recover"

@@ -5,6 +5,7 @@ from __future__ import annotations
 import base64
 import json
 import os
+import re
 import shlex
 from pathlib import Path
 
@@ -12,6 +13,7 @@ import pytest
 from click.testing import CliRunner
 
 from tests.integration.cluster import Cluster, Node, assert_same_history, client_of, wait_until
+from zetcd.commands.recovery.commands import recover_command
 from zetcd.commands.recovery.survivor import survivor_command
 from zetcd.commands.zetcdutl.main import run
 from zetcd.common.keys.encryption import KEY_FILE_VARIABLE
@@ -30,6 +32,13 @@ def survivor(*arguments: object) -> str:
         .invoke(survivor_command, list(map(str, arguments)), catch_exceptions=False)
         .output
     )
+
+
+def forcing_command(*arguments: object) -> list[str]:
+    """Return the arguments of the zetcdutl command in the plan."""
+    plan = CliRunner().invoke(recover_command, list(map(str, arguments)), catch_exceptions=False)
+    (command,) = re.findall(r"zetcdutl (.*)", plan.output)
+    return shlex.split(command)
 
 
 def damage_log(node: Node, *texts: bytes) -> None:
@@ -81,9 +90,9 @@ def test_two_damaged_members_have_what_the_intact_one_lacks(tmp_path: Path) -> N
         (best,) = (each for each in damaged if each.name == shown["name"])
         for node in cluster.nodes:
             node.stop()
-        command = shlex.split(survivor(behind.data_dir, best.data_dir).splitlines()[-1])
+        command = forcing_command(behind.data_dir, best.data_dir, "--keep", best.name)
         assert command[-1] == str(shown["recoverable"]["index"])
-        assert run(command[1:]) == ExitCode.OK
+        assert run(command) == ExitCode.OK
         best.start_serving()
         with client_of(cluster) as client:
             client.put(b"after", b"the force")
@@ -105,7 +114,7 @@ def test_an_encrypted_member_is_rebuilt_from_the_remains_of_its_log(
         (node.data_dir / "db" / "data.mdb").unlink()
         damage_log(node, END_MARK)
         monkeypatch.setenv(KEY_FILE_VARIABLE, str(key_file))
-        assert run(shlex.split(survivor(node.config_path).splitlines()[-1])[1:]) == ExitCode.OK
+        assert run(forcing_command(node.config_path)) == ExitCode.OK
         (checkpoint,) = node.data_dir.glob("member/snap/*.checkpoint")
         assert b"a secret value" not in checkpoint.read_bytes()
         node.start_serving()

@@ -162,9 +162,13 @@ def await_status(machine, text):
 
 def recover_alone(rig, machine):
     """Follow "Lost quorum", and wait until the apiserver serves the old data at a higher revision."""
-    stop, force = PAGE["Lost quorum"]
-    last_entry = re.findall(r"--min-index (\d+)", troubleshoot(machine, stop.script))[-1]
-    troubleshoot(machine, f"last_entry={last_entry}\n{force.script}")
+    stop, start = PAGE["Lost quorum"]
+    # The exit code is 1 if the plan needs a choice.
+    plan = troubleshoot(machine, f"{stop.script.rstrip()} || true")
+    for choice in re.findall(r"(?m)^    (zetcd recover .* --keep .*)$", plan):
+        plan = troubleshoot(machine, f"run {choice}")
+    (force,) = re.findall(r"(?m)^    (zetcdutl .*)$", plan)
+    troubleshoot(machine, f"run {force}\n{start.script}")
     touch = ("annotate", "configmap", "before", "recovered=yes", "--output=json")
     found = json.loads(until(lambda: rig.kubectl(*touch, check=False), "a write", interval=3))
     assert int(found["metadata"]["resourceVersion"]) > 1_000_000_000

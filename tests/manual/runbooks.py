@@ -14,7 +14,7 @@ from tests.console.browser import CHROMIUM, PATIENCE_MS, chromium, sign_in
 from tests.manual.blocks import Block, edited, runbook_chapters
 from tests.manual.machines import Machine
 from tests.manual.site import BUCKET, Site
-from tests.manual.terminal import MEMBERS, advice, run_script, send_files
+from tests.manual.terminal import MEMBERS, advice, await_forcing_plan, run_script, send_files
 
 
 def set_up(site: Site) -> None:
@@ -49,6 +49,15 @@ def lose_two_machines(site: Site) -> None:
         site.replace(name)
     start = "systemctl start zetcd"
     assert advice(site["node1"], "no-quorum", start) == [start]
+    await_forcing_plan(site["node1"], "zetcd recover --keep node1")
+
+
+def follow_the_plan(site: Site) -> None:
+    """Get the plan again with a report, as for a member that cannot start, and run its commands."""
+    site["node1"].run("zetcd survivor -w json >node1.json")
+    plan = "zetcd recover /etc/zetcd/config.toml node1.json --keep node1"
+    site["node1"].run("\n".join(await_forcing_plan(site["node1"], plan)))
+    assert_members(site, MEMBERS[:1])
 
 
 def fill_the_store(site: Site) -> None:
@@ -136,7 +145,7 @@ _BEFORE = {
     "Open the archive": export_the_credentials,
     "Undo a mistake": delete_the_greeting,
     "Replace a member": lose_the_fourth_member,
-    "Force a new cluster by hand": lose_two_machines,
+    "Lost quorum": lose_two_machines,
     "A full store": fill_the_store,
 }
 #: The edits that a chapter tells its reader to make to the commands.
@@ -148,6 +157,7 @@ _AFTER = {
     "Restore everything": assert_restored,
     "Replace a member": lambda site: assert_members(site, (*MEMBERS, "node4")),
     "Remove a member": lambda site: assert_members(site, MEMBERS),
+    "Lost quorum": follow_the_plan,
     "Join new machines": lambda site: assert_members(site, MEMBERS),
 }
 _FIRST, *_ON_CALL = _TASKS

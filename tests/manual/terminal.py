@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import json
 import os
+import re
 import shutil
 import sys
 import tempfile
@@ -11,6 +12,7 @@ from concurrent.futures import ThreadPoolExecutor
 from pathlib import Path
 
 from tests.bounded import run_bounded
+from tests.integration.cluster import wait_until
 from tests.manual.blocks import Block, page_chapters
 from tests.manual.machines import HOME, Machine, deliver
 from zetcd.common.compiled import is_compiled
@@ -84,3 +86,13 @@ cat /tmp/verdict""")
 def run_script(machine: Machine, name: str, user: str = "root") -> None:
     """Run a shell script from this directory."""
     machine.run(Path(__file__).with_name(name).read_text(), user=user)
+
+
+def await_forcing_plan(machine: Machine, command: str) -> list[str]:
+    """Repeat ``command`` until its plan forces a new cluster, and return the plan's commands."""
+
+    def commands() -> list[str]:
+        said = machine.type(command)[1]
+        return re.findall(r"(?m)^    (\S.*)$", said) if "force-new-cluster" in said else []
+
+    return wait_until(commands, f"{command} prints a plan", 180)

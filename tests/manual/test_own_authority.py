@@ -8,11 +8,19 @@ import pytest
 
 from tests.manual.blocks import page_chapters
 from tests.manual.machines import Machine
-from tests.manual.terminal import MEMBERS, advice, run_script, send_files, type_block
+from tests.manual.terminal import (
+    MEMBERS,
+    advice,
+    await_forcing_plan,
+    run_script,
+    send_files,
+    type_block,
+)
 
 CHAPTERS = page_chapters("own-authority.md")
 # This chapter needs an empty fourth machine, so test_migrate.py runs it.
 del CHAPTERS["Add a standby"]
+(PLAN,) = CHAPTERS["Recover from lost quorum"]
 
 
 def be_on_call(cluster: dict[str, Machine]) -> None:
@@ -32,6 +40,7 @@ def lose_the_fourth_member(cluster: dict[str, Machine]) -> None:
 def lose_all_but_one(cluster: dict[str, Machine]) -> None:
     for name in (*MEMBERS[1:], "node4"):
         cluster[name].run("systemctl stop zetcd; rm -r /var/lib/zetcd/data")
+    await_forcing_plan(cluster["node1"], PLAN.script)
 
 
 def delete_the_greeting(cluster: dict[str, Machine]) -> None:
@@ -58,6 +67,8 @@ def test_the_commands_work(cluster: dict[str, Machine], chapter: str, tmp_path: 
         BEFORE[chapter](cluster)
     for block in CHAPTERS[chapter]:
         type_block(cluster, block)
+        if block == PLAN:
+            cluster["node1"].run("\n".join(await_forcing_plan(cluster["node1"], PLAN.script)))
     if chapter not in ("Install", "TLS"):
         assert cluster["node1"].run("zetcdctl get greeting --print-value-only") == "hello\n"
         cluster["node1"].run("zetcdctl put after 'the chapter'")

@@ -22,6 +22,7 @@ ELSEWHERE = {
     "zetcd recover": "tests/manual/test_recovery.py",
     "zetcd readdress": "tests/manual/test_recovery.py",
     "zetcdctl role delete": "tests/differential/test_commands.py",
+    "zetcdutl force-new-cluster": "tests/manual/test_setup.py",
     "zetcdutl import": "tests/unit/commands/zetcdutl/test_import.py",
     "zetcdutl restore": "tests/unit/commands/backup/test_commands.py",
     "zetcdutl dismiss-history": "tests/integration/test_histories.py",

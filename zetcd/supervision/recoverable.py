@@ -100,6 +100,6 @@ class RecoverableMonitor:
             structlog.get_logger().warning(
                 "cannot determine how much data this member could recover",
                 error=str(error),
-                mend="zetcd survivor",
+                mend="zetcd recover",
             )
             return None

@@ -16,7 +16,6 @@ from click.testing import CliRunner
 from tests.unit.offline.check.member_files import MEMBER_ID
 from tests.unit.offline.stopped_member import MEMBERS, files_of, log_of, members_of
 from zetcd.commands.recovery.commands import recover_command
-from zetcd.commands.recovery.survivor import survivor_command
 from zetcd.common.revisions import clock_floor
 from zetcd.core.apply.tables import load_members
 from zetcd.core.archive.choice import TAKE_OVER_NAME
@@ -125,8 +124,8 @@ def test_a_mistake_changes_nothing(files, mistake):
 
 
 def test_a_survey_of_one_member_does_not_print_the_command_for_all(files):
-    said = CliRunner().invoke(survivor_command, [str(files.paths.data_dir)]).output
-    assert (said.count("not reached"), "    zetcd recover" in said) == (2, False)
+    said = CliRunner().invoke(recover_command, [str(files.paths.data_dir)]).output
+    assert (said.count("not reached"), "--survivor" in said) == (2, False)
 
 
 def test_a_survivor_refuses_a_later_choice_of_another_survivor(files):
@@ -167,17 +166,14 @@ def test_the_printed_plan_records_new_addresses_and_its_revision_increase(files,
 
 
 @pytest.mark.slow
-@pytest.mark.parametrize(
-    ("command", "flags"),
-    [(recover_command, []), (recover_command, ["--keep=a1"]), (survivor_command, [])],
-)
-def test_a_member_that_was_left_out_is_not_told_to_found_a_cluster(tmp_path, command, flags):
+@pytest.mark.parametrize("flags", [[], ["--keep=a1"]])
+def test_a_member_that_was_left_out_is_not_told_to_found_a_cluster(tmp_path, flags):
     with socket.create_server(("127.0.0.1", 0)) as peer:
         running = Member(0xB2, "b", (f"http://127.0.0.1:{peer.getsockname()[1]}",))
         log = log_of(APART[0], running, APART[2])
         made = files_of(tmp_path, log)
         made.write_store(log)
-        said = CliRunner().invoke(command, [str(made.paths.data_dir), *flags]).output
+        said = CliRunner().invoke(recover_command, [str(made.paths.data_dir), *flags]).output
     assert "second cluster" in said
     assert not re.search("force-new-cluster|--keep", said)
 

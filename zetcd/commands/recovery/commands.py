@@ -11,7 +11,7 @@ import click
 
 from zetcd.commands.progress_bars import ProgressBars
 from zetcd.commands.recovery.options import OLD_LEASES_OPTION, recovery_from, recovery_options
-from zetcd.commands.recovery.survivor import config_of, default_source
+from zetcd.commands.recovery.sources import config_of, default_source
 from zetcd.commands.setup import DIR_OPTION, on_host
 from zetcd.common.revisions import Recovery
 from zetcd.config.urls import PEER_SCHEMES, parse_url

@@ -2,7 +2,6 @@
 
 from __future__ import annotations
 
-import shlex
 import time
 from collections.abc import Iterator, Sequence
 from dataclasses import replace
@@ -17,17 +16,18 @@ from zetcd.backup.comparison import archive_ends
 from zetcd.backup.stores.object_store import ObjectStore
 from zetcd.backup.stores.opening import open_store
 from zetcd.commands.progress_bars import ProgressBars, show_progress
-from zetcd.commands.recovery.stalls import unless_stalled
-from zetcd.commands.recovery.steps import Situation, plan_lines
-from zetcd.commands.recovery.survivor import (
+from zetcd.commands.recovery.sources import (
     config_of,
     configs_of,
     default_source,
     format_table,
     member_row,
     obstacles_of,
+    plan_command,
     read_source,
 )
+from zetcd.commands.recovery.stalls import unless_stalled
+from zetcd.commands.recovery.steps import Situation, plan_lines
 from zetcd.common.presence import is_dir
 from zetcd.config.installation import setup_directory
 from zetcd.errors import DataDirMismatch, ExitCode, NotArchived, WalCorruption, ZetcdError, cause_of
@@ -48,8 +48,7 @@ def show_plan(
     sources: Sequence[Path], wal_dir: str | None, url: str | None, keep: str | None
 ) -> ExitCode:
     """Print the copies and the plan, and return the exit code. Nothing is modified."""
-    flags = [*(("--wal-dir", wal_dir) if wal_dir else ()), *(("--archive", url) if url else ())]
-    command = shlex.join(["zetcd", "recover", *map(str, sources), *flags])
+    command = plan_command(sources, wal_dir, url)
     sources = sorted(sources, key=lambda each: each.suffix == ".json") or [_own_source()]
     if wal_dir is not None and sum(is_dir(each) for each in sources) != 1:
         raise click.UsageError("--wal-dir requires exactly one data directory")

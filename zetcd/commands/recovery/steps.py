@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 import shlex
-from collections.abc import Iterable, Iterator
+from collections.abc import Iterable, Iterator, Sequence
 from dataclasses import dataclass, field
 from datetime import UTC, datetime
 from pathlib import Path
@@ -11,15 +11,7 @@ from pathlib import Path
 from msgspec.structs import replace
 
 from zetcd.commands.etcd_image import is_in_etcd_image
-from zetcd.commands.recovery.survivor import (
-    IF_REPLACED,
-    SERVICE_CONFIG,
-    cause_lines,
-    elsewhere_lines,
-    force_line,
-    recover_line,
-    unheard_text,
-)
+from zetcd.commands.recovery.sources import SERVICE_CONFIG
 from zetcd.config import Config
 from zetcd.config.installation import CREDENTIALS_NAME
 from zetcd.core.archive.growth import Rivalry
@@ -34,10 +26,13 @@ from zetcd.offline.plan import (
     Plan,
     Remedy,
     end_of,
+    expired_members,
+    missed_revision,
     unknown_members,
     usable_members,
 )
 from zetcd.runtime.files.damaged_files import BEFORE_RECOVERY_NAME
+from zetcd.runtime.files.served import missing_data
 from zetcd.runtime.peers.own_address import lost_address
 
 
@@ -96,7 +91,9 @@ def plan_lines(plan: Plan, seen: Situation) -> Iterator[str]:
         finding = rivalry_finding(seen.rivalry.earlier, seen.rivalry.latest)
         yield f"Warning: {finding.text}"
         yield from (f"{each.text} {each.command}".rstrip() for each in finding.steps)
-    yield from cause_lines(seen.found, seen.obstacles, seen.setup)
+    yield from _cause_lines(seen.found, seen.obstacles, seen.setup)
+    if seen.config and seen.local is None and not seen.obstacles.unreadable:
+        yield from filter(None, [missing_data(seen.source, seen.config)])
     if plan.remedy is Remedy.ALIVE:
         yield from _alive(plan, seen)
     elif plan.remedy is Remedy.UNBLOCK:
@@ -161,7 +158,7 @@ def _unknown(plan: Plan, seen: Situation) -> Iterator[str]:
         yield "A cluster that this machine cannot reach may still be serving, even if its archive is silent."
         yield ""
     elif seen.is_archive_unknown:
-        yield f"The archive is unknown. {IF_REPLACED}"
+        yield "The archive is unknown. If this cluster has been restored elsewhere, do not start its members."
 
 
 def _serving(plan: Plan, seen: Situation) -> Iterator[str]:
@@ -204,7 +201,7 @@ def _choices(plan: Plan, seen: Situation) -> Iterator[str]:
 def _find(plan: Plan, seen: Situation) -> Iterator[str]:
     members = seen.found.members
     if unheard := list(seen.obstacles.unheard):
-        yield unheard_text(unheard)
+        yield _unheard_text(unheard)
         return
     unknown = _names(each for each in members if each.recoverable is None)
     yield f"Could not read {unknown}, whose data may be newer."
@@ -289,7 +286,7 @@ def _rejoin(kept: Candidate, plan: Plan, seen: Situation) -> Iterator[str]:
         yield f"If the address of {stopped} has changed, start the members at their new addresses, and get a new plan."
     yield from _step(
         f"On every machine, run this{paths}",
-        recover_line(seen.found, kept, seen.source, *flags, folders=seen.folders),
+        _recover_line(seen.found, kept, seen.source, *flags, folders=seen.folders),
     )
     yield from seen.service_step(
         f"On every machine, beginning with {kept.label}, start the member", "start"
@@ -301,7 +298,7 @@ def _force(kept: Candidate, seen: Situation) -> Iterator[str]:
         # `init` and `join` use the same paths on every machine.
         kept = replace(kept, data_dir=seen.config.data_dir, wal_dir=seen.config.wal_dir)
     if not kept.data_dir:
-        yield from elsewhere_lines(
+        yield from _elsewhere_lines(
             kept, *(("--archive", seen.url) if seen.url and not seen.setup else ())
         )
         return
@@ -309,7 +306,7 @@ def _force(kept: Candidate, seen: Situation) -> Iterator[str]:
     key_file = seen.config.encryption_key_file if seen.config else ""
     key = f"ZETCD_ENCRYPTION_KEY_FILE={shlex.quote(key_file)} " if key_file else ""
     yield from _step(
-        f"On {kept.label}, and nowhere else, run", key + force_line(kept, seen.folders)
+        f"On {kept.label}, and nowhere else, run", key + _force_line(kept, seen.folders)
     )
     if seen.url:
         place = [
@@ -391,3 +388,70 @@ def _restore(kept: ArchiveEnd, seen: Situation) -> Iterator[str]:
             f"{shlex.join(['zetcd', 'join', 'join.secret', *place])} && rm join.secret",
         )
     yield "Afterward, reapply your changes to config.toml."
+
+
+def _cause_lines(found: Candidates, obstacles: Obstacles, setup: Path | None) -> Iterator[str]:
+    """Name the causes that can be removed without any loss. ``setup`` is the directory that ``init`` wrote."""
+    yield from obstacles.full_disks
+    expired = {*obstacles.expired, *(each.label for each in expired_members(found))}
+    if names := " and ".join(sorted(expired)):
+        yield f"A certificate on {names} has expired, so the connections that use it fail."
+        if setup is None:
+            yield "Renew the certificates on every machine. For the procedure, see: zetcd manual troubleshooting"
+        else:
+            place = [] if setup == SERVICE_CONFIG.parent else ["--dir", str(setup)]
+            yield "On every machine, renew the certificates:"
+            yield f"    {shlex.join(['zetcd', 'renew', *place])}"
+
+
+def _elsewhere_lines(kept: Candidate, *flags: str) -> Iterator[str]:
+    """Send the administrator to the machine of ``kept``, whose paths are not known here."""
+    yield f"On {kept.label}, while its member still runs, get the commands with that member's paths:"
+    yield f"    {shlex.join(['zetcd', 'recover', *flags, '--keep', kept.label])}"
+
+
+def _unheard_text(members: list[Candidate]) -> str:
+    """Explain why no cluster should be forced beside members that run but were not compared."""
+    return (
+        f"These members are running, but were not compared: {', '.join(each.label for each in members)}. They may "
+        "be serving without this member, so a recovery here could start a second cluster. Run zetcd recover on one "
+        "of their machines. If they have no data, stop them and try again."
+    )
+
+
+def _limits(kept: Candidate, others: Sequence[Candidate | ArchiveEnd]) -> list[str]:
+    assert kept.recoverable is not None
+    above = missed_revision(kept, others)
+    flags = ["--above-revision", str(above)] if above else []
+    return [*flags, "--min-index", str(kept.recoverable.index)]
+
+
+def _force_line(kept: Candidate, folders: Sequence[ArchiveEnd] = ()) -> str:
+    """Return the command that makes ``kept`` the only member."""
+    command = ["zetcdutl", "force-new-cluster", "--data-dir", kept.data_dir]
+    return shlex.join([*command, *_wal_flags(kept), *_limits(kept, folders)])
+
+
+def _recover_line(
+    found: Candidates,
+    kept: Candidate,
+    source: Path,
+    *flags: str,
+    folders: Sequence[ArchiveEnd] = (),
+) -> str:
+    """Return the command with which every member continues from the data of ``kept``."""
+    command = ["zetcd", "recover", "--history", found.history or "0", "--survivor", kept.id, *flags]
+    for each in sorted(found.members, key=lambda each: each.id):
+        if each.configured_urls:
+            command += ["--moved", f"{each.id}={','.join(each.configured_urls)}"]
+    command += _limits(kept, [*found.members, *folders])
+    for each in found.members:
+        if each.data_dir == str(source.absolute()):
+            command += _wal_flags(each)
+    if source != SERVICE_CONFIG and source.suffix != ".json":
+        command.append(str(source))
+    return shlex.join(command)
+
+
+def _wal_flags(member: Candidate) -> list[str]:
+    return [] if member.wal_dir in ("", f"{member.data_dir}/wal") else ["--wal-dir", member.wal_dir]

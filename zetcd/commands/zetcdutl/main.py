@@ -373,7 +373,7 @@ _MIN_INDEX: Final = click.option(
     type=click.IntRange(0, 2**63 - 1),
     default=0,
     help="Fail unless all log entries up to this index can be recovered, and accept the loss of any later "
-    "entries. To find the index, run zetcd survivor.",
+    "entries. To find the index, run zetcd recover.",
 )
 
 

@@ -12,8 +12,8 @@ from zetcd.health.words import join_names, label
 
 #: The only advice of the findings that require a choice between the members' data.
 PLAN_STEP: Final = Step(
-    "Keep the members running, and run this on one machine. It changes nothing: it compares the report of zetcd "
-    "survivor with the archive, and prints a plan:",
+    "Keep the members running, and run this on one machine. It changes nothing: it compares the members' data "
+    "with the archive, and prints a plan:",
     RECOVER,
 )
 

@@ -1,4 +1,4 @@
-"""Tests that `zetcd recover` and `zetcd survivor` never take what they cannot see for lost."""
+"""Tests that `zetcd recover` never takes what it cannot see for lost."""
 
 from __future__ import annotations
 
@@ -20,13 +20,14 @@ from zetcd.backup.repository import StoredArchive
 from zetcd.backup.stores.directory import DirectoryStore
 from zetcd.commands.recovery.commands import recover_command
 from zetcd.commands.recovery.stalls import unless_stalled
-from zetcd.commands.recovery.survivor import survivor_command
 from zetcd.commands.status import status_command
+from zetcd.config import load_config
 from zetcd.core.archive.manifests import HistoryRecord
 from zetcd.core.archive.segment import DIGEST_AT_START, Timestamp
 from zetcd.messages.kv import PutRequest
 from zetcd.messages.recovery import Recoverable
 from zetcd.offline.candidates import Candidate, Candidates
+from zetcd.runtime.files.served import record_place
 
 
 def run(command, *arguments):
@@ -129,7 +130,7 @@ def test_every_command_names_a_full_disk(tmp_path, monkeypatch, blocks, inodes, 
     data_dir = data_of(tmp_path, MEMBERS[0])
     disk = os.statvfs_result((4096, 4096, *blocks, blocks[1], *inodes, inodes[1], 0, 255))
     monkeypatch.setattr(os, "statvfs", lambda _: disk)
-    for command in ([recover_command], [survivor_command], [status_command, "--data-dir"]):
+    for command in ([recover_command], [status_command, "--data-dir"]):
         assert run(*command, data_dir).output.count(f"{data_dir} is full") == is_full
     assert run(recover_command, data_dir).exit_code == is_full
 
@@ -163,32 +164,37 @@ def test_reading_is_abandoned_only_if_it_makes_no_progress():
     assert unless_stalled(work, "", seconds=2) == "read"
 
 
-@pytest.mark.parametrize("command", [recover_command, survivor_command])
-def test_an_intact_only_member_is_simply_started(tmp_path, command):
-    done = run(command, data_of(tmp_path, MEMBERS[0]))
+def test_an_intact_only_member_is_simply_started(tmp_path):
+    done = run(recover_command, data_of(tmp_path, MEMBERS[0]))
     assert (done.exit_code, "unless it runs" in done.output) == (0, True)
     assert "force-new-cluster" not in done.output
 
 
-@pytest.mark.parametrize("command", [[recover_command, "--keep=b"], [survivor_command]])
-def test_a_plan_for_another_machine_has_no_placeholder(tmp_path, command):
+def test_a_plan_for_another_machine_has_no_placeholder(tmp_path):
     report = report_of(tmp_path, Candidate("b2", "b", Recoverable(9, 2)), Candidate("c3", "c"))
-    assert run(*command, report).output.endswith("    zetcd recover --keep b\n")
+    assert run(recover_command, "--keep=b", report).output.endswith("    zetcd recover --keep b\n")
 
 
-@pytest.mark.parametrize("command", [recover_command, survivor_command])
-def test_an_expired_certificate_is_named_instead_of_another_machine(tmp_path, command):
+def test_an_expired_certificate_is_named_instead_of_another_machine(tmp_path):
     own = Candidate("a1", "a", Recoverable(9, 2), findings=("certificate-expired",))
     with socket.create_server(("127.0.0.1", 0)) as peer:
         other = Candidate("b2", "b", peer_urls=(f"https://127.0.0.1:{peer.getsockname()[1]}",))
-        said = run(command, report_of(tmp_path, own, other)).output
+        said = run(recover_command, report_of(tmp_path, own, other)).output
     assert "on a has expired" in said
     assert [each for each in ("their machines", "force-new", "--keep") if each in said] == []
 
 
-@pytest.mark.parametrize(
-    "command", [[recover_command, "--archive=/no/archive"], [survivor_command]]
-)
-def test_the_advice_to_start_warns_of_a_restore_that_it_cannot_see(tmp_path, command):
-    said = run(*command, data_of(tmp_path, MEMBERS[0])).output
+def test_the_advice_to_start_warns_of_a_restore_that_it_cannot_see(tmp_path):
+    said = run(recover_command, "--archive=/no/archive", data_of(tmp_path, MEMBERS[0])).output
     assert said.index("restored elsewhere") < said.index("unless it runs")
+
+
+def test_a_plan_from_the_wrong_directory_names_the_one_that_has_served(tmp_path, monkeypatch):
+    data_dir, file = data_of(tmp_path / "first", MEMBERS[0]), tmp_path / "etc/config.toml"
+    file.parent.mkdir()
+    file.write_text(f'data-dir = "{data_dir.name}"')
+    monkeypatch.chdir(data_dir.parent)
+    record_place(file, load_config(file))
+    monkeypatch.chdir(file.parent)
+    said = run(recover_command, file).output
+    assert said.index(str(data_dir)) < said.index("restore")

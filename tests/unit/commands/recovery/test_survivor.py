@@ -3,12 +3,14 @@
 from __future__ import annotations
 
 import json
+import shlex
 
 import msgspec
 import pytest
 from click.testing import CliRunner
 
 from tests.unit.offline.stopped_member import MEMBERS, files_of, log_of
+from zetcd.commands.main import main
 from zetcd.commands.recovery.survivor import survivor_command
 from zetcd.errors import ExitCode
 from zetcd.messages.recovery import Recoverable
@@ -17,6 +19,15 @@ from zetcd.offline.candidates import Candidate, Candidates
 
 def survivor(*arguments):
     return CliRunner().invoke(survivor_command, list(map(str, arguments)), catch_exceptions=False)
+
+
+def plan_after(said):
+    """Run the command to which the survey points."""
+    return (
+        CliRunner()
+        .invoke(main, shlex.split(said.splitlines()[-1])[1:], catch_exceptions=False)
+        .output
+    )
 
 
 def saved(path, *members, cluster_id="c1", **fields):
@@ -67,14 +78,15 @@ def test_sources_that_cannot_be_compared_are_refused(tmp_path):
 def test_diverged_logs_are_reported(tmp_path, other, has_diverged):
     best = Candidate("a1", "a", Recoverable(40, 5, 40))
     done = survivor(saved(tmp_path / "a.json", best, Candidate("b2", "b", Recoverable(*other))))
-    assert ("b may have acknowledged writes that a lacks" in done.output) == has_diverged
+    assert ("continued separately" in plan_after(done.output)) == has_diverged
 
 
 @pytest.mark.parametrize("other", [None, Recoverable(8, 2)], ids=["force", "rejoin"])
-def test_advice_that_loses_data_first_names_the_unread_archive(tmp_path, other):
+def test_the_survey_gives_no_advice_but_leads_to_the_plan(tmp_path, other):
     own = Candidate("a1", "a", Recoverable(9, 2), data_dir="/data")
-    said = survivor(saved(tmp_path / "a.json", own, Candidate("b2", "b", other))).output
-    assert said.index("archive") < said.index("--min-index")
+    done = survivor(saved(tmp_path / "a b.json", own, Candidate("b2", "b", other)))
+    assert (done.exit_code, "--min-index" in done.output) == (0, False)
+    assert ("--min-index 9" if other else "--keep a") in plan_after(done.output)
 
 
 def test_a_report_can_have_a_byte_order_mark(tmp_path):
