@@ -113,6 +113,8 @@ def test_every_command_works(member: Member, tmp_path: Path, scheme: str) -> Non
     typed("choose", place, next(place.iterdir()).name)
     restored = typed("restore", "--from", place, "--data-dir", tmp_path / "new", *point)
     assert f"Restored revision {revision - 1} " in restored
+    assert json.loads(typed("folders", place, "--json"))["reason"] == "only"
+    typed("take-over", "--data-dir", tmp_path / "new")
     assert "Archiving is now disabled" in typed("end", member.node.config_path)
     assert used == set(backup_group.commands)
 
@@ -125,10 +127,7 @@ def test_the_archive_of_an_earlier_history_is_not_marked_or_proved(
     record.write_text(json.dumps(json.loads(record.read_text()) | {"history_id": f"{7:016x}"}))
     for command in (("mark", tmp_path, "here"), ("prove", tmp_path)):
         done = run(*command, *member.flags["http"], "--user", "root:secret")
-        assert (done.exit_code, "only contains histories from before" in done.output) == (
-            1,
-            True,
-        ), done.output
+        assert (done.exit_code, "--cluster" in done.output) == (1, True), done.output
 
 
 def test_a_mark_waits_for_an_archiver_that_has_not_begun(member: Member, tmp_path: Path) -> None:
@@ -223,7 +222,15 @@ def test_an_archiver_is_left_alone_through_a_key_rotation_and_a_restore(tmp_path
             member = ("--name", "one", "--initial-advertise-peer-urls", node.peer_url)
             token = ("--initial-cluster-token", node.config.initial_cluster_token)
             backup(
-                "restore", "--from", place, "--data-dir", node.data_dir, *member, *token, *only_new
+                "restore",
+                "--from",
+                place,
+                "--data-dir",
+                node.data_dir,
+                "--take-over",
+                *member,
+                *token,
+                *only_new,
             )
             start(new)
             after = put(b"after")
