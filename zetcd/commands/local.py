@@ -247,7 +247,7 @@ class LocalCluster:
                 self._view.print_line(f"  {line}")
         if node.exit_code == ExitCode.PORT_IN_USE:
             self._view.print_line(
-                "Free the port, or start a new cluster with a different --base-port."
+                "Free the port, or start a new cluster with a different --base-port (BASE_PORT= for make run)."
             )
         known = {int(each): each for each in ExitCode}
         code = known.get(node.exit_code or 0, ExitCode.FAILED)

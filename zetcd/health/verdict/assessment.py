@@ -15,6 +15,7 @@ from zetcd.health.verdict.repairs import has_no_store, without_members
 from zetcd.health.verdict.roster import Roster, roster_of
 from zetcd.health.verdict.service import adapt_to_deployment
 from zetcd.health.verdict.standby import standby_of, standby_sentence
+from zetcd.health.verdict.versions import with_refusals
 from zetcd.health.words import label, pluralize, timestamp
 from zetcd.messages.health import ClusterView
 from zetcd.messages.request_text import printable
@@ -118,7 +119,7 @@ def most_informed(verdicts: Sequence[Verdict]) -> Verdict:
         reason = f"The members that responded have different histories. The table shows history {best.history}."
         both = unknown_verdict(reason, (_split_finding("histories", sides, step), *foreign))
         return replace(both, members=best.members)
-    return best
+    return with_refusals(best, verdicts)
 
 
 def _best(verdicts: Sequence[Verdict]) -> Verdict:

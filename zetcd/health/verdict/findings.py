@@ -171,7 +171,7 @@ def _no_quorum(roster: Roster) -> Finding:
         return Finding(codes.NO_QUORUM, Severity.CRITICAL, text, (), _ids(roster.voters))
     if too_old := [each for each in roster.too_old if not each.is_learner]:
         # Those members may well serve clients among themselves, so no recovery is suggested.
-        text = f"{join_names(too_old)} cannot vote together with {printable(roster.own.name)}."
+        text = f"{printable(roster.own.name)} has no quorum until the upgrade of {join_names(too_old)}."
         return Finding(codes.NO_QUORUM, Severity.CRITICAL, text, (), _ids(too_old))
     foreign = [each for each in roster.voters if each.state is MemberState.FOREIGN]
     absent = [each for each in roster.voters if not each.answers and each not in foreign]
