@@ -48,6 +48,12 @@ HISTORIES: Final = (
         NamedTests(("tests/unit/offline/test_lone_member.py",), "takes a person's command"),
     ),
     Mutant(
+        "a restored cluster repeats terms",
+        "the first leader of a restored cluster has term 2, although clients have seen later ones",
+        (Edit("zetcd/core/raft/raft.py", "max(self.term + 1, term_min)", "self.term + 1"),),
+        NamedTests(("tests/unit/core/raft/test_election.py",), "takes a person's command"),
+    ),
+    Mutant(
         "a recovery renews old leases",
         "a client keeps renewing the lease of a lock that was lost, while another client holds the lock",
         (

@@ -25,8 +25,10 @@ from zetcd.actors.actor import APPLY, RAFT, SUPERVISOR, WAL, WATCH
 from zetcd.actors.raft.setting import raft_options
 from zetcd.actors.raft_actor import RaftActor
 from zetcd.actors.run import ActorContext
+from zetcd.common.revisions import clock_floor
 from zetcd.config import parse_config
 from zetcd.config.sections import RaftConfig
+from zetcd.core.apply.recovery import bump_entry
 from zetcd.errors import NoLeader, PortInUse, Stopped
 from zetcd.messages.codec import encode
 from zetcd.messages.kv import PutRequest
@@ -50,7 +52,7 @@ from zetcd.messages.node import (
     Shutdown,
     TransferLeader,
 )
-from zetcd.messages.raft import ConfState, HardState, SnapshotMetadata
+from zetcd.messages.raft import ConfState, HardState, LogIdentity, SnapshotMetadata
 from zetcd.messages.storage import (
     Appended,
     ApplyState,
@@ -527,6 +529,19 @@ def test_every_limit_of_the_configuration_reaches_the_core() -> None:
     options = raft_options(config, Random(3))
     assert {name: getattr(options, name) for name in changed} == changed
     assert options.read_round_seed != raft_options(config, Random(4)).read_round_seed
+
+
+def test_a_restored_member_that_has_waited_reads_the_clock_at_the_election() -> None:
+    clock, log = (
+        [1_800_000_000],
+        LogIdentity(restored_revision=8, recovers_above=7, restored_term=5),
+    )
+    config = parse_config('name = "a"\n')
+    options = raft_options(config, Random(3), clock[0] * 1000, log, lambda: clock[0])
+    at_start = options.first_term()
+    clock[0] += 3_600
+    assert options.first_term() == at_start + 3_600
+    assert options.first_entry() == bump_entry(clock_floor(clock[0]) - 8)
 
 
 def test_a_peer_port_in_use_is_said_with_its_url(tmp_path: Path) -> None:

@@ -10,6 +10,7 @@ import re
 import shlex
 import shutil
 import subprocess
+from contextlib import closing
 from pathlib import Path
 
 import pytest
@@ -29,9 +30,12 @@ from zetcd.backup.archiver import _acquire_hold
 from zetcd.commands.etcd_image import IMAGE_VARIABLE
 from zetcd.commands.zetcdutl.main import run
 from zetcd.config import config_from_table
+from zetcd.core.apply.recovery import first_entry, first_term
 from zetcd.core.etcd_snapshot.protobuf import number_field
 from zetcd.errors import DataDirMismatch, ExitCode
+from zetcd.offline.check.log_check import read_log
 from zetcd.offline.check.member_lock import MemberPaths
+from zetcd.runtime.files.durable import OSFileSystem
 from zetcd.runtime.files.etcd_files import refuse_etcd_data
 from zetcd.runtime.files.import_source import refuse_outdated_import
 from zetcd.runtime.files.runtime_directory import DataDirectory
@@ -57,6 +61,15 @@ def test_the_advice_recovers_every_write(capsys) -> None:
     out, err = capsys.readouterr()
     assert f"revision {1 + KILLED_WRITES}\n" in out
     assert err.count("Note:") - err.count("chown") == 2 * err.count("are stale") == 2
+
+
+@pytest.mark.usefixtures("etcd")
+def test_the_first_leader_exceeds_the_term_of_etcd_and_keeps_its_revision() -> None:
+    assert run(["import", "recovered", "--data-dir", "new"]) == 0
+    with closing(read_log(OSFileSystem(), "new/wal")) as log:
+        identity, stored = log.index.log_identity, log.index.hard_state.term
+    assert stored == 1 < identity.restored_term < first_term(identity, 0)
+    assert first_entry(identity, 1_800_000_000) == b""
 
 
 @pytest.mark.usefixtures("etcd")
