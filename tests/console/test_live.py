@@ -129,6 +129,21 @@ def test_a_watch_says_that_its_member_has_no_leader(page, cluster, node, client)
     expect(page.locator(".outdated")).to_be_empty()
 
 
+def test_a_hidden_key_is_listed_and_says_why_it_cannot_be_read(page, tmp_path):
+    with Cluster(tmp_path, size=1) as cluster:
+        (node,) = cluster.nodes
+        with Client(node.endpoint, timeout=60) as client:
+            client.put(b"leader", b"former", lease=client.lease_grant(60).id)
+        zetcdctl(f"--endpoints={node.endpoint}", "snapshot", "save", str(tmp_path / "copy.db"))
+        node.kill()
+        node.wipe()
+        make_member(node, "snapshot", "restore", tmp_path / "copy.db")
+        node.start_serving()
+        page.goto(url_of(node, "keys"))
+        page.get_by_role("link", name="leader", exact=True).first.click()
+        expect(page.locator("body")).to_contain_text("zetcdctl lease revoke")
+
+
 def test_a_watch_starts_over_after_each_kind_of_restore(page, tmp_path):
     with Cluster(tmp_path, size=1) as cluster:
         (node,) = cluster.nodes

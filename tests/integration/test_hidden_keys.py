@@ -6,8 +6,8 @@ from pathlib import Path
 import pytest
 
 from tests.integration.cluster import Cluster, client_of, wait_until
+from tests.integration.snapshot_files import make_member
 from zetcd.client import Client, LeaseSession, Lock
-from zetcd.commands.zetcdutl.main import run
 from zetcd.errors import KeyHidden, LeaseNotFound
 from zetcd.health.verdict import Status, codes
 
@@ -19,10 +19,7 @@ def restore(cluster: Cluster, file: Path, *flags: str) -> None:
     (node,) = cluster.nodes
     cluster.kill_all()
     node.wipe()
-    own = [f"--data-dir={node.data_dir}", f"--name={node.name}"]
-    own += [f"--initial-cluster={cluster.initial_cluster}"]
-    own += [f"--initial-advertise-peer-urls={node.peer_url}"]
-    assert run(["snapshot", "restore", str(file), *own, *flags]) == 0
+    make_member(node, "snapshot", "restore", file, *flags)
     node.start_serving()
 
 

@@ -41,6 +41,22 @@ SERVING: Final = (
         ),
     ),
     Mutant(
+        "former holder is confirmed",
+        "a transaction that writes may compare a key that a recovery hides",
+        (
+            Edit(
+                "zetcd/gateway/routing/router.py",
+                "if self._hidden.is_active and",
+                "if False and",
+            ),
+        ),
+        _named(
+            "tests/unit/gateway/admission/test_hidden_keys.py",
+            "test_no_grpc_call_confirms_the_former_holder",
+            "the simulator recovers no cluster that has leases",
+        ),
+    ),
+    Mutant(
         "snapshot forgets its index",
         "a snapshot is made of a store that was rebuilt since it was asked for",
         (

@@ -9,6 +9,7 @@ const AMBIGUOUS = new Set([1, 2, 4, 13, 14]);
 // The statuses with which a proxy reports that it cannot reach the member.
 const UNREACHABLE = new Set([502, 503, 504]);
 const NO_LEADER = "etcdserver: no leader";
+const HIDDEN = "zetcd: a key is hidden after a recovery";
 
 // The console's event bus. The events are `session` (the session changed), `signed-in` (a user signed in), `changed`
 // (a key was modified), `opened` and `closed` (for the editor), and `local` (whether a read was served locally).
@@ -27,7 +28,8 @@ export class CallError extends Error {
     this.needsUser = NEEDS_USER.test(message);
     this.isDenied = message.includes("etcdserver: permission denied");
     this.isCompacted = message.includes("has been compacted");
-    this.isAmbiguous = AMBIGUOUS.has(code) && !message.startsWith(NO_LEADER);
+    this.isHidden = message.startsWith(HIDDEN);
+    this.isAmbiguous = AMBIGUOUS.has(code) && !message.startsWith(NO_LEADER) && !this.isHidden;
   }
 }
 
@@ -64,8 +66,10 @@ export async function attempt(
   { signal = null, needsLeader = false, isAnonymous = false, seconds = 15 } = {},
 ) {
   const signals = [AbortSignal.timeout(seconds * 1000), signal].filter(Boolean);
+  // A member that knows the deadline says in time why a key is hidden.
+  const metadata = path.startsWith("kv/") ? { "Grpc-Timeout": `${Math.ceil(seconds)}S` } : {};
   try {
-    const response = await post(path, body, { signal: AbortSignal.any(signals), needsLeader, isAnonymous });
+    const response = await post(path, body, { signal: AbortSignal.any(signals), needsLeader, isAnonymous, metadata });
     return await response.json();
   } catch (error) {
     throw asCallError(error);
@@ -94,7 +98,8 @@ export async function read(path, body, signal) {
     announce("local", false);
     return response;
   } catch (error) {
-    if (signal?.aborted || !(AMBIGUOUS.has(error.code) || /learner/.test(error.message))) throw error;
+    if (signal?.aborted || error.isHidden) throw error;
+    if (!(AMBIGUOUS.has(error.code) || /learner/.test(error.message))) throw error;
   }
   const response = await call(path, { ...body, serializable: true }, { signal });
   announce("local", true);
