@@ -19,7 +19,7 @@ from tests.wording import mentions
 from zetcd.client import Client
 from zetcd.client.watch_stream import WatchCompacted
 from zetcd.core.standby import FORCED_REVISIONS
-from zetcd.errors import IsStandby
+from zetcd.errors import IsStandby, KeyHidden
 from zetcd.gateway.etcd.proto import rpc_pb2 as pb
 from zetcd.messages.lease import LeaseKeepAliveRequest
 from zetcd.messages.standby import Phase, SwitchAction, SwitchRequest
@@ -225,6 +225,8 @@ def test_two_clusters_exchange_their_roles_and_one_is_lost(tmp_path):
                 for watch in (at_east, at_west):
                     assert values_of(watch, 2) == [b"west", b"east"]
 
+            a.put(b"leader", b"east", lease=a.lease_grant(60).id)
+            wait_until(lambda: b.get(b"leader", serializable=True).kvs, "the standby has the key")
             replicator.kill()
             with closing(MemberSocket(first.config)) as member, SourceClient(from_west) as source:
                 # Simulate a cutover to the west region that is interrupted at this point by a partition between the
@@ -241,7 +243,7 @@ def test_two_clusters_exchange_their_roles_and_one_is_lost(tmp_path):
                 record = member.request(SwitchRequest(), PATIENCE_SECONDS).record
                 held = SwitchRequest(SwitchAction.HOLD, record.attempt + 1, record.peer)
                 member.request(held, PATIENCE_SECONDS)
-                a_disaster_tells_everybody(second, b, source, lease, revision + 2)
+                a_disaster_tells_everybody(second, b, source, lease, revision + 3)
             promote(first.config, print, loses_writes=True)
             assert a.put(b"key", b"freed").header.revision > FORCED_REVISIONS
 
@@ -279,6 +281,8 @@ def a_disaster_tells_everybody(node, client, source, lease, revision):
             while idle.recv(65536):
                 continue
     assert client.call_any(LeaseKeepAliveRequest(lease)).ttl <= 0
+    with pytest.raises(KeyHidden):
+        client.delete(b"leader", range_end=b"leaders", prev_kv=True, timeout=2)
     assert client.put(b"key", b"alone").header.revision > FORCED_REVISIONS
     with closing(MemberSocket(node.config)) as member:
         # No replicator has reported the source as lost, so the promotion does not claim precedence over it.
