@@ -8,7 +8,7 @@ Invariants
     - A call's work is limited by `STEP_RECORDS` and by the size of the request, whatever the size of the store.
 """
 
-from bisect import bisect_left
+from bisect import bisect_left, insort
 from typing import Final, NamedTuple
 
 from zetcd.common.scalars import LeaseID
@@ -97,18 +97,15 @@ class HiddenKeys:
             self._list_keys(transaction)
 
     def _list_keys(self, transaction: ReadTransaction) -> None:
-        attached, left, before = (
-            transaction.table(Table.LEASE_KEYS),
-            STEP_RECORDS,
-            len(self._listed),
-        )
+        attached, left = transaction.table(Table.LEASE_KEYS), STEP_RECORDS
         while self._unlisted and left > 0:
             lease = self._unlisted[-1]
             places = attached.values_from(pack_lease(lease.id), self._next_place, left)
             if places and not self._next_place:
                 self._leases.setdefault(lease.granted_ttl, []).append(lease.id)
             room = self._listed_max - len(self._listed)
-            self._listed += [(place, lease.id) for place in places[:room]]
+            for place in places[:room]:
+                insort(self._listed, (place, lease.id))
             if len(places) > room:
                 self._low = min(self._low or places[room], places[room])
                 self._high = max(self._high, places[-1])
@@ -118,8 +115,6 @@ class HiddenKeys:
             else:
                 self._next_place = places[-1] + b"\0"
             left -= max(1, len(places))
-        if len(self._listed) > before:
-            self._listed.sort()
 
     def _forget_leases(self, transaction: ReadTransaction) -> None:
         attached = transaction.table(Table.LEASE_KEYS)
