@@ -88,7 +88,7 @@ def test_a_new_member_does_not_join_old_ones(tmp_path):
         assert refuses(joining, cluster.nodes[0])
 
 
-def test_an_old_member_that_is_added_gets_no_entry(tmp_path):
+def test_an_old_member_that_is_added_gets_no_entry_and_stops_when_it_is_removed(tmp_path):
     with Cluster(tmp_path, 1) as cluster, client_of(cluster) as client:
         joining = new_node(cluster, "joining")
         joining.environment = released.environment_of("0.12.0")
@@ -99,7 +99,9 @@ def test_an_old_member_that_is_added_gets_no_entry(tmp_path):
         wait_until(lambda: ADVICE in cluster.nodes[0].log(), "it is kept out")
         assert f"({added.member.id:016x})" in cluster.nodes[0].log()
         assert dict(joining.actor("apply-0").facts).get("applied", "0") == "0"
-        joining.kill()
+        client.member_remove(added.member.id)
+        assert joining.wait_exit(()) == ExitCode.REMOVED
+        client.put(b"k", b"v")
 
 
 def test_no_archive_is_guessed_for_a_member_that_does_not_tell_its_history(tmp_path):

@@ -422,7 +422,7 @@ class RaftActor(Actor):
             elif frame.kind in (KIND_OTHER_CLUSTER, KIND_OTHER_MEMBER):
                 peers.handle_other_cluster(frame)
             elif frame.is_too_old:
-                peers.too_old.refuse(frame.sender, peers.table.table.members, now)
+                peers.refuse_old_release(frame.sender, now)
             elif peers.record_contact(frame.sender, now):
                 self._metrics.received(frame.sender, len(frame.body), now)
                 self._on_frame(core, frame, now)

@@ -147,11 +147,8 @@ def _verdicts(replies: Sequence[NodeReply]) -> list[Verdict]:
     """Return one health verdict per cluster."""
     clusters: dict[str, list[Verdict]] = {}
     for status in (each.status for each in replies):
-        if status is not None:
-            old = f"{status.name} is running zetcd {status.version}, which does not report cluster health."
-            clusters.setdefault(status.cluster_id, []).append(
-                status.verdict or unknown_verdict(old)
-            )
+        if status is not None and status.verdict is not None:
+            clusters.setdefault(status.cluster_id, []).append(status.verdict)
     return [most_informed(each) for each in clusters.values()]
 
 

@@ -354,6 +354,13 @@ class Peers:
             self.last_contact[sender] = now
         return True
 
+    def refuse_old_release(self, sender: NodeID, now: float) -> None:
+        """Report a sender whose release is too old. If it was removed, it needs no upgrade, and is told to stop."""
+        if sender in self.removed:
+            self._reject(sender, now)
+        else:
+            self.too_old.refuse(sender, self.table.table.members, now)
+
     def introduce(self, now: float) -> None:
         """Send this member's address to every peer that is unresponsive or has just become reachable.
 

@@ -54,5 +54,6 @@ def too_old(peer: NodeID, members: Iterable[Member]) -> str:
     )
     return (
         f"member {name}({peer:016x}) runs a release before {PEER_RELEASE_MIN}, which "
-        f"cannot share a cluster with {__version__}: stop all members, install {__version__} on each, and start them"
+        f"cannot share a cluster with {__version__}: stop all members, install {__version__} on each, and start them. "
+        "If a majority already runs the new release, it is enough to upgrade the others"
     )

@@ -49,7 +49,7 @@ class Roster(NamedTuple):
     def too_old(self) -> list[MemberHealth]:
         """The members that run, but are refused because of their release."""
         ids = {f"{each:x}" for report in self.reports.values() for each in report.too_old}
-        return [each for each in self.members if not each.answers and each.id in ids]
+        return [each for each in self.members if each.id in ids]
 
     @property
     def quorum(self) -> int:

@@ -25,6 +25,13 @@ def test_an_old_member_is_not_taken_for_a_stopped_one():
     assert verdict.findings[0].severity is Severity.WARNING
 
 
+def test_an_old_member_is_named_even_if_a_leader_of_the_last_release_talks_to_it():
+    leader = MemberReport(2, "m2", "0.13.0", term=2, leader=2, followers=(Follower(1), Follower(3)))
+    own = MemberReport(3, "m3", "0.14.0", term=2, leader=2, too_old=(1,))
+    verdict = assess(ClusterView(7, own, MEMBERS, (leader,), reached=(2,)), 0)
+    assert found(verdict)["member-too-old"] == ("1",)
+
+
 def test_the_first_upgraded_member_suggests_no_recovery_and_explains_the_old_leaders_verdict():
     own = MemberReport(1, "m1", "0.14.0", term=2, too_old=(2, 3))
     upgraded, old = assess(ClusterView(7, own, MEMBERS), 0), led_by_two("0.12.0")
