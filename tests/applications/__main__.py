@@ -8,12 +8,13 @@ import traceback
 from concurrent.futures import ThreadPoolExecutor
 from contextlib import ExitStack
 from functools import partial
+from itertools import zip_longest
 from pathlib import Path
 
 import click
 
 from bench.peers.build import build_program
-from tests.applications.cell import INTERRUPTED, Cell
+from tests.applications.cell import INTERRUPTED, KINDS, Cell
 from tests.applications.events import EVENTS
 from tests.applications.locks import FATES, Lock
 from tests.applications.patroni import Patroni
@@ -25,9 +26,9 @@ from zetcd.runtime.lmdb.memory_directory import remove_orphans
 
 #: The cells of a run follow each other under the same applications. Each event has a short and a long outage.
 RUNS = (
-    "import/short,old-token/long,promotion/short,new-token/long",
+    "import/short,old-token/long,promotion/older,promotion/short,new-token/long",
     "import/long,forced-cluster/short,archive-point/long,move/short",
-    "promotion/long,old-token/short,archive-latest/long,archive-point/short",
+    "promotion/long,old-token/older,archive-latest/long,old-token/short,archive-point/short",
     "archive-latest/short,move/long,new-token/short,forced-cluster/long",
 )
 _COLUMNS = ("patroni", "patroni-failsafe", "kubernetes", "mirror", "session", "job")
@@ -49,11 +50,16 @@ def _run_cells(names, system, directory, cells):
         events = [EVENTS[each.partition("/")[0]](store) for each in names]
         store.found(systems.etcd("--log-level=warn") if events[0].begins_on_etcd else system)
         applications = [stack.enter_context(each) for each in _applications(directory, store)]
-        for name, event in zip(names, events, strict=True):
-            say = partial(_say, name)
-            cell = cells[name] = Cell(event, applications, say, is_long=name.endswith("/long"))
+        planned = [
+            Cell(event, applications, partial(_say, name), name.partition("/")[2])
+            for name, event in zip(names, events, strict=True)
+        ]
+        for name, cell, following in zip_longest(names, planned, planned[1:]):
+            cells[name] = cell
+            if following and following.kind == "older":
+                following.copy()
             cell.run()
-            say("\n  ".join([cell.result, *cell.faults, *cell.voids]))
+            _say(name, "\n  ".join([cell.result, *cell.faults, *cell.voids]))
             if cell.faults:
                 return
 
@@ -100,13 +106,17 @@ def _row(name, cell):
 def _parse_runs(_context, _parameter, runs):
     for run in runs:
         for at, name in enumerate(names := run.split(",")):
-            event, _, outage = name.partition("/")
-            if event not in EVENTS or outage not in ("short", "long") or name in names[:at]:
+            event, _, kind = name.partition("/")
+            if event not in EVENTS or kind not in KINDS or name in names[:at]:
                 raise click.BadParameter(
-                    f"{name}: give each cell once, as EVENT/short or EVENT/long; the events are {', '.join(EVENTS)}"
+                    f"{name}: give each cell once, as EVENT/short, /long or /older; the events are {', '.join(EVENTS)}"
                 )
             if at and EVENTS[event].begins_on_etcd:
                 raise click.BadParameter(f"{name} must be the first cell of its run")
+            if kind == "older" and not (at and EVENTS[event].has_lasting_copy):
+                raise click.BadParameter(
+                    f"{name} needs a cell before it, and a snapshot or a standby"
+                )
     return runs
 
 

@@ -14,6 +14,9 @@ RECOVERY_SECONDS_MAX = 2 * TTL + 60
 _LONG_OUTAGE_SECONDS = TTL + 5
 #: Only a hung run waits this long for the applications to start, or to change their leaders.
 _SETTLING_SECONDS_MAX = 400
+#: A short outage ends within the TTL, and a long one outlasts it. An older copy is made before the previous cell's
+#: outage, so it knows nothing of that recovery.
+KINDS = ("short", "long", "older")
 #: Ends all runs at their next wait.
 INTERRUPTED = threading.Event()
 
@@ -24,9 +27,9 @@ def _pause(seconds=0.5):
 
 
 class Cell:
-    def __init__(self, event, applications, say, *, is_long):
+    def __init__(self, event, applications, say, kind):
         self.event, self._store, self._applications = event, event.store, applications
-        self._say, self._is_long = say, is_long
+        self._say, self.kind = say, kind
         #: When the cell began, the copy was begun and finished, the store failed, was started, and served again.
         self.began = self.copying = self.copied = self.failed = self.started = self.served = 0.0
         #: The seconds from `served` until each application went back to work.
@@ -47,16 +50,22 @@ class Cell:
         self._recover()
         self._observe()
 
-    def _diverge(self):
-        """Make the copy, and then change all leaders."""
+    def copy(self):
         self.event.prepare()
         self._settle()
-        for each in self._applications:
-            each.note_leader()
+        with self._store.client(30) as client:
+            self._old_leases = set(client.leases().leases)
         self.copying = time.monotonic()
         self.event.copy()
         self.copied = time.monotonic()
         self._say("the copy is made")
+
+    def _diverge(self):
+        """Make the copy, and then change all leaders."""
+        for each in self._applications:
+            each.note_leader()
+        if self.kind != "older":
+            self.copy()
         if not self.event.is_move:
             self.event.elect()
         self._settle()
@@ -79,7 +88,7 @@ class Cell:
             before = _state(client, revision)
         event.fail()
         event.recover()
-        if self._is_long:
+        if self.kind == "long":
             _pause(self.failed + _LONG_OUTAGE_SECONDS - time.monotonic())
         self.started = time.monotonic()
         event.start()
@@ -88,13 +97,13 @@ class Cell:
         wait_until(store.node.is_serving, "the store serves")
         self.served = time.monotonic()
         self._say("the store serves")
-        if not self._is_long and self.served - self.failed >= TTL:
+        if self.kind == "short" and self.served - self.failed >= TTL:
             self.voids.append("the outage was not shorter than the TTL")
         with store.client(30) as client:
             if event.is_move:
                 self._check_move(client, revision, before)
                 store.balancer.route(store.node, cut_off)
-            self._check_service(client, before["leases"])
+            self._check_service(client)
 
     def _check_move(self, client, revision, before):
         after = _state(client, revision)
@@ -103,7 +112,7 @@ class Cell:
         for lease in _sessions(client, after["leases"]):
             client.keep_alive_once(lease)
 
-    def _check_service(self, client, leases):
+    def _check_service(self, client):
         """Health checks and keys without a lease must not wait for the old leases.
 
         Nobody revokes those of the holders that are cut off, so they last one TTL from the election.
@@ -113,7 +122,7 @@ class Cell:
         client.put(b"plain", b"")
         client.get_prefix(b"/mirror/")
         self._store.control("endpoint", "health")
-        self._old_leases = _sessions(client, leases)
+        self._old_leases = _sessions(client, self._old_leases)
         if not self._old_leases:
             self.faults.append(
                 "health checks and plain keys were not served until the old leases had expired"

@@ -2,6 +2,7 @@
 
 import signal
 
+from tests.rig.systems import TREE
 from tests.waiting import PATIENCE_SECONDS, wait_until
 
 
@@ -11,6 +12,8 @@ class Event:
     #: Whether the cluster id stays, or None if the cell does not depend on that.
     keeps_id = None
     begins_on_etcd = False
+    #: Whether the copy can wait through another event.
+    has_lasting_copy = False
 
     def __init__(self, store):
         self.store = store
@@ -37,7 +40,7 @@ class Event:
 
 
 class SnapshotWithOldToken(Event):
-    keeps_id = True
+    keeps_id = has_lasting_copy = True
     flags = ()
 
     def copy(self):
@@ -60,7 +63,7 @@ class SnapshotWithNewToken(SnapshotWithOldToken):
 
 
 class PlannedMove(SnapshotWithOldToken):
-    is_move = True
+    is_move, has_lasting_copy = True, False
     flags = ("--bump-revision", 0)
 
     def copy(self):
@@ -107,7 +110,9 @@ class ArchivePoint(Event):
 
     def recover(self):
         self.store.move_data_aside()
-        own = self.store.founder_flags(self.store.node)
+        own = ["--take-over"] * (self.store.system is TREE) + self.store.founder_flags(
+            self.store.node
+        )
         self.store.run("zetcd", "backup", "restore", "--from", self.archive, *self.point, *own)
 
 
@@ -148,6 +153,8 @@ class ForcedCluster(Event):
 
 class ForcedPromotion(Event):
     """Replication stops some time before the primary is lost."""
+
+    has_lasting_copy = True
 
     def prepare(self):
         store = self.store

@@ -72,7 +72,11 @@ class Mirror(Watching):
         yield from super().faults(client, cell)
         if cell.event.is_move and self.journal.read("listed", since=cell.failed):
             yield "its watch did not resume after a planned move"
-        terms = {x.term for x in self.journal.read("wrote", since=cell.began) if x.at < cell.failed}
+        wrote = self.journal.read("wrote")
+        terms = {
+            next((x.cluster, x.term) for x in reversed(wrote) if x.at < moment)
+            for moment in (cell.copying, cell.failed)
+        }
         if len(terms) == 1 and not cell.event.is_move:
             cell.voids.append("the copy has the last term")
         clusters = {each.cluster for each in self.journal.read("wrote", since=cell.began)}
