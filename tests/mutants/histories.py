@@ -17,7 +17,7 @@ _OLD_MEMBERS_COMMIT: Final = (
 _EVERYBODY_IS_HEARD: Final = (
     Edit(
         _HISTORY,
-        "    if (stamp != known.id or not stamp) and m.sender != r.node_id:\n",
+        "    if not stamp == known.id == known.stamp and m.sender != r.node_id:\n",
         "    if False:\n",
     ),
 )
