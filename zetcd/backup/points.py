@@ -279,7 +279,8 @@ def _at_base(
         if not begins:
             raise NotArchived("the archive has no timestamps: use --to-revision")
         raise NotArchived(
-            f"{time_text(wall_ms)} is too early: the archive begins at {time_text(min(begins) + 999)}"
+            f"{time_text(wall_ms)} is too early: the archive begins at {time_text(min(begins) + 999)}, "
+            "so name that time or a later one"
         )
     base = older[-1]
     manifest, route = manifests[base], chain_to(contents, base.index)

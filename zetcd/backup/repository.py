@@ -475,7 +475,8 @@ class StoredArchive:
             return decode_point(self._store.read(path, DESCRIPTION_READ_BYTES), name)
         except FileNotFoundError:
             raise NotArchived(
-                f"the archive has no mark named {name}: run zetcd backup list to see the available marks"
+                f"the selected folder of the archive has no mark named {name}: run zetcd backup list to see the "
+                "marks of each folder"
             ) from None
 
     # --- writing -----------------------------------------------------------------------------------
