@@ -86,6 +86,10 @@ class ExitCode(IntEnum):
     SHORTAGE = 12
 
 
+#: What etcd's clients say when a call runs out of time. Scripts look for these words to decide whether to retry.
+DEADLINE_TEXT: Final = "context deadline exceeded"
+
+
 class InvariantViolation(AssertionError):
     """Raised when a bug leads to an impossible state. Catch it only to log the error and exit the process."""
 
@@ -108,6 +112,8 @@ class ZetcdError(Exception):
     is_deterministic: bool = False
     #: The exit code to use if this error terminates the process.
     exit_code: ExitCode = ExitCode.FAILED
+    #: Whether a client gave up on this error because its call had no time left.
+    is_at_deadline: bool = False
 
     def __init_subclass__(
         cls,
@@ -143,7 +149,8 @@ class ZetcdError(Exception):
 
     def __str__(self) -> str:
         """Return the error message, followed by the detail if there is one."""
-        return f"{self.text} ({self.detail})" if self.detail else self.text
+        cause = f"{self.text} ({self.detail})" if self.detail else self.text
+        return f"{DEADLINE_TEXT}: {cause}" if self.is_at_deadline else cause
 
     def __reduce__(self) -> tuple[object, ...]:
         """Let process pools copy the error without calling ``__init__``, whose parameters vary between subclasses."""

@@ -68,7 +68,7 @@ def test_a_lease_that_cannot_be_renewed_is_not_called_expired(cluster):
             cluster.restart(member)
 
 
-def test_no_command_reports_success_without_a_quorum(cluster):
+def test_no_command_reports_success_without_a_quorum(cluster, capfd):
     survivor, *others = cluster.members
     for each in others:
         cluster.kill(each)
@@ -77,3 +77,8 @@ def test_no_command_reports_success_without_a_quorum(cluster):
         wait_until(lambda: not client.status().leader)
     commands = NEED_A_QUORUM.strip().replace("\n", "; ").split("; ")
     assert [each for each in commands if not run([*flags, *each.split()])] == []
+    capfd.readouterr()
+    for endpoint in (survivor.endpoint, survivor.http_endpoint):
+        for each in ("put k v", "get k", "lease grant 5", "user list", "--user=a:b get k"):
+            assert run(["--endpoints", endpoint, "--command-timeout=0.3s", *each.split()])
+            assert "context deadline exceeded" in capfd.readouterr().err, (endpoint, each)

@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 from collections.abc import Iterable
+from copy import copy
 from typing import Final
 
 from zetcd.api.calls import CALLS, RetryPolicy, kinds_with
@@ -10,6 +11,7 @@ from zetcd.client.arguments import validate_and_encode
 from zetcd.client.connection import response_margin_seconds
 from zetcd.client.requests import Request, Response
 from zetcd.errors import (
+    DEADLINE_TEXT,
     BadFrame,
     Canceled,
     DeadlineExceeded,
@@ -145,6 +147,10 @@ class Call:
             self._retry_until = min(self._retry_until, self.deadline - reserve)
         return at < self._retry_until
 
+    def is_ending(self, now: float) -> bool:
+        """Return whether the deadline is so close that a member gives up on the call, in order to answer in time."""
+        return now >= self.deadline - response_margin_seconds(self.deadline - self.sent_at)
+
     def unwrap(self) -> Response:
         """Return the response, or raise the error."""
         assert self.is_done
@@ -167,6 +173,16 @@ class Call:
                 error.text = connection_error.text
             return error
         return DeadlineExceeded("timed out waiting for a response")
+
+
+def at_deadline(cause: ZetcdError) -> ZetcdError:
+    """Return ``cause`` as the error of a call that ran out of time. Only its message changes."""
+    if DEADLINE_TEXT in cause.text:
+        return cause
+    error = copy(cause)  # Other calls may have the same cause.
+    error.is_at_deadline = True
+    error.__cause__ = cause.__cause__
+    return error
 
 
 def unknown_outcome(cause: ZetcdError) -> UnknownOutcome:

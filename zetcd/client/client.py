@@ -19,7 +19,7 @@ from collections.abc import Callable, Sequence
 from typing import Final
 
 from zetcd.client.arguments import WrongType, as_seconds
-from zetcd.client.call import Call, closed_error
+from zetcd.client.call import Call, at_deadline, closed_error
 from zetcd.client.calls import Calls, Txn
 from zetcd.client.connection import SessionState
 from zetcd.client.forks import keep_inherited
@@ -118,7 +118,7 @@ class Client(Calls):
             self._check_open()
             self._run_once()
             if not call.is_done:
-                call.error = call.timeout_error(None)
+                call.error = at_deadline(call.timeout_error(None))
                 self._session.cancel(call, time.monotonic())
             self._flush()
 

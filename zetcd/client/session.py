@@ -38,7 +38,7 @@ from random import Random
 from typing import Final
 
 from zetcd.client.arguments import validate_and_encode
-from zetcd.client.call import Call, lost_in_flight, unknown_outcome
+from zetcd.client.call import Call, at_deadline, lost_in_flight, unknown_outcome
 from zetcd.client.connection import (
     Connection,
     SessionState,
@@ -457,9 +457,12 @@ class ClientSession:
                 self._retry_serial += 1
                 heappush(self._retries, (now + pause, self._retry_serial, call))
             else:
-                self._fail(call, error)
+                self._fail(call, at_deadline(error))
         elif error.retry is RetryClass.AMBIGUOUS and not call.is_idempotent:
-            self._fail_or_await_fence(call, unknown_outcome(error), now)
+            unknown = unknown_outcome(error)
+            self._fail_or_await_fence(
+                call, at_deadline(unknown) if call.is_ending(now) else unknown, now
+            )
         else:
             self._fail(call, error)
         is_urgent = self._liveness.endangers_lease(call, error, now)
@@ -774,7 +777,7 @@ class ClientSession:
                 self.outbox.append(pack_frame(_CANCEL, call.request_id))
                 self._abandon(call, now)
             error = call.timeout_error(self._blocking_error())
-            self._fail(call, error)
+            self._fail(call, at_deadline(error))
             is_urgent = is_urgent or self._liveness.endangers_lease(call, error, now)
             if is_urgent or (is_inflight and self._liveness.last_response < call.sent_at):
                 needs_move = error

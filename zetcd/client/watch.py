@@ -13,6 +13,7 @@ from msgspec.structs import replace
 
 from zetcd.client.arguments import as_seconds
 from zetcd.client.base import ClientBase
+from zetcd.client.call import at_deadline
 from zetcd.client.forks import OwnerProcess
 from zetcd.client.recipe import CloseWatch, Emit, NextResponse, OpenWatch, Step, StepResult
 from zetcd.client.watch_stream import WatchStream
@@ -110,7 +111,8 @@ class Watch:
         stream = self._stream
         while not stream.is_created and stream.error is None:
             if time.monotonic() >= deadline:
-                raise stream.last_error or self._client._session.last_error or DeadlineExceeded()
+                cause = stream.last_error or self._client._session.last_error
+                raise at_deadline(cause or DeadlineExceeded())
             self._client._wait_readable(stream, deadline, is_opening=True)
         # Errors that occur after the watch is created are deferred until all preceding responses have been read.
         if stream.error is not None and not stream.is_created:
