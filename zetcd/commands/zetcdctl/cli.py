@@ -20,7 +20,7 @@ import click
 from zetcd.client import Client, ClientOptions
 from zetcd.client.curve import CurveOptions
 from zetcd.client.options import is_web, parse_endpoint, parse_endpoints, uses_tls
-from zetcd.client.web import TlsOptions, parse_web_address, socket_path_of
+from zetcd.client.web import TlsOptions, parse_web_address
 from zetcd.commands import flag_parser
 from zetcd.commands.flag_commands import FlagCommand, FlagOption, integer
 from zetcd.commands.flag_parser import CommandLine, first_word
@@ -41,8 +41,9 @@ from zetcd.commands.zetcdctl.printer import Origin, Printable, renderer_of, unsu
 from zetcd.commands.zetcdctl.probing import probed_scheme
 from zetcd.commands.zetcdctl.standard_input import read_input
 from zetcd.common.go_text import parse_int, quote, text_bytes
-from zetcd.common.name_lookup import is_loopback
 from zetcd.common.units import seconds_in
+from zetcd.errors import NotConnected
+lazy from zetcd.commands.zetcdctl.own_machine import is_local
 
 #: The context key that stores the arguments after ``--``, for commands that run another program.
 _TRAILING_ARGS: Final = "zetcd.rest"
@@ -130,6 +131,10 @@ class Flags:
     def asks_for_encryption(self) -> bool:
         return any(getattr(self, name) for name in _TLS) or not self.insecure_transport
 
+    @property
+    def has_login(self) -> bool:
+        return bool(self.user or self.password or self.auth_jwt_token)
+
 
 _TYPES: Final[dict[str, Callable[[str], object]]] = {
     flag_parser.DURATION: duration,
@@ -161,7 +166,7 @@ class Cli:
     #: The default connection flags when running as root on a member's host. In all other cases, this is empty.
     profile: dict[str, str] = field(default_factory=member_profile)
     _clients: list[Client] = field(default_factory=list)
-    #: Whether the command sends a new password, which needs the same protection as a login.
+    #: Whether the command sends a new password, which TLS flags must protect like a login.
     sends_password: bool = False
     #: The cached user name and password.
     _credentials: tuple[str, str] | None = None
@@ -226,10 +231,12 @@ class Cli:
                     "but this command needs a positive one"
                 )
             flags.command_timeout = defaults.command_timeout
+            self.given.discard("command_timeout")
         if flags.dial_timeout <= 0:
             # A failover tries the endpoints in turn, so a silent one must leave time for the others.
             share = flags.command_timeout / (flags.endpoints.count(",") + 1)
             flags.dial_timeout = max(share, defaults.dial_timeout)
+            self.given.discard("dial_timeout")
 
     def _connection_flags(self) -> Flags:
         """Return the connection flags, with defaults filled in from the profile.
@@ -278,8 +285,8 @@ class Cli:
             scheme = "http"
         else:
             scheme = self._probed_scheme() or "tcp"
-            # An answer from the network must never be the reason that a secret is sent unencrypted.
-            scheme = "tcp" if scheme == "http" and self._has_secret else scheme
+            # Only the flags decide this, so that all commands choose the same protocol.
+            scheme = "tcp" if scheme == "http" and flags.has_login else scheme
         urls = (each if "://" in each else f"{scheme}://{each}" for each in given)
         return list(zip(typed, urls, strict=True))
 
@@ -347,16 +354,14 @@ class Cli:
                 raise CtlError(
                     f"{url} would not be encrypted: name the members' public keys in --cacert, or use https://"
                 )
-            if self._has_secret and not _is_local(url):
-                raise CtlError(
-                    f"{url} ignores the TLS flags, so the password or token would be sent unencrypted: use https://, "
-                    "or remove those flags and their ETCDCTL_ variables"
-                )
+            if self.would_expose_secret(url):
+                raise CtlError(_exposure(url))
 
-    @property
-    def _has_secret(self) -> bool:
-        flags = self.flags
-        return bool(self.sends_password or flags.user or flags.password or flags.auth_jwt_token)
+    def would_expose_secret(self, endpoint: str) -> bool:
+        """Return whether a password or token would leave the machine unencrypted, in spite of the TLS flags."""
+        flags, url = self._connection_flags(), self.url_of(endpoint)
+        is_plain = flags.asks_for_encryption and is_web(url) and not uses_tls(url)
+        return is_plain and (self.sends_password or flags.has_login) and not is_local(url)
 
     @property
     def would_prompt(self) -> bool:
@@ -402,17 +407,36 @@ class Cli:
         return []
 
     def client_of(self, endpoint: str) -> Client:
-        """Return a separate client for a URL or one of `endpoint_names`. The caller must close it."""
-        url = dict(self._typed_and_full_endpoints()).get(endpoint, endpoint)
-        return self.connect(self.options((parse_endpoint(url),)))
+        """Return a separate client for a URL or one of `endpoint_names`. The caller must close it.
+
+        Raises:
+            NotConnected: this endpoint cannot be used, although others may.
+        """
+        url = self.url_of(endpoint)
+        if self.would_expose_secret(url):
+            raise NotConnected(_exposure(url))
+        return self.connect(self.options((url,)))
+
+    def url_of(self, endpoint: str) -> str:
+        """Return the full form of a URL or of one of `endpoint_names`."""
+        return parse_endpoint(dict(self._typed_and_full_endpoints()).get(endpoint, endpoint))
 
     def connect(self, options: ClientOptions) -> Client:
         """Return a connected client. If the port is wrong, fail immediately instead of waiting for the timeout."""
+        if self._has_own_dial_time:
+            seconds = min(max(options.timeout, options.connect_timeout), self._seconds_left)
+            return dial(options, seconds, is_shared=False)
         return dial(options, min(options.timeout, self._seconds_left))
 
     @property
+    def _has_own_dial_time(self) -> bool:
+        """Whether the dialling has an explicit timeout, which the default command timeout must not cut short."""
+        return "dial_timeout" in self.given and "command_timeout" not in self.given
+
+    @property
     def _seconds_left(self) -> float:
-        return max(self.flags.command_timeout - self.spent_seconds, 0.0)
+        dial_seconds = self.flags.dial_timeout if self._has_own_dial_time else 0.0
+        return max(max(self.flags.command_timeout, dial_seconds) - self.spent_seconds, 0.0)
 
     @contextmanager
     def _spending(self) -> Iterator[float]:
@@ -445,9 +469,11 @@ class Cli:
             client.close()
 
 
-def _is_local(url: str) -> bool:
-    """Return whether an endpoint of the etcd API is a Unix socket or on loopback."""
-    return bool(socket_path_of(url)) or is_loopback(parse_web_address(url).host)
+def _exposure(url: str) -> str:
+    return (
+        f"{url} ignores the TLS flags, so the password or token would be sent unencrypted: use https://, "
+        "or remove those flags and their ETCDCTL_ variables"
+    )
 
 
 def _is_running(commands: frozenset[str]) -> bool:

@@ -55,8 +55,8 @@ class _Dialler(Client):
         return super()._deadline(left if timeout is None else timeout)
 
 
-def dial(options: ClientOptions, seconds: float) -> Client:
-    """Return a client of the first endpoint to answer. Dialling and the client's first call share ``seconds``.
+def dial(options: ClientOptions, seconds: float, *, is_shared: bool = True) -> Client:
+    """Return a client of the first endpoint to answer within ``seconds``, which its first call can share.
 
     If none answers, that call reports why, and a warning names each endpoint that is known to be wrong.
 
@@ -73,7 +73,8 @@ def dial(options: ClientOptions, seconds: float) -> Client:
             if each is not chosen:
                 threading.Thread(target=each.close).start()  # Closing waits for unsent frames.
     least = min(_ANSWERED_SECONDS_MIN, options.timeout) if chosen.has_answer else _CALL_SECONDS_MIN
-    chosen.seconds_left = max(deadline - time.monotonic(), least)
+    if is_shared or not chosen.has_answer:
+        chosen.seconds_left = max(min(deadline - time.monotonic(), options.timeout), least)
     return chosen
 
 

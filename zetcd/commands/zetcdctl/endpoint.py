@@ -6,12 +6,15 @@ import sys
 import time
 from collections.abc import Callable
 from concurrent.futures import ThreadPoolExecutor
-from contextlib import suppress
+from contextlib import closing, suppress
 from typing import Final
+lazy import http.client
 
 import click
 
 from zetcd.client import Client
+from zetcd.client.call import at_deadline
+from zetcd.client.web import parse_web_address
 from zetcd.commands.zetcdctl.cli import Cli, command, number
 from zetcd.commands.zetcdctl.exits import CtlError
 from zetcd.commands.zetcdctl.groups import CtlGroup
@@ -24,12 +27,14 @@ from zetcd.commands.zetcdctl.printer import (
     Origin,
     StatusList,
 )
-from zetcd.errors import PermissionDenied, Unhealthy, ZetcdError
+from zetcd.errors import DEADLINE_TEXT, PermissionDenied, Unhealthy, ZetcdError
 from zetcd.messages.cluster import REBUILDING, StatusResponse
+from zetcd.messages.request_text import printable
 
 #: The key that etcdctl reads to check an endpoint's health. The key does not have to exist.
 _HEALTH_KEY: Final = b"health"
 _POLL_SECONDS: Final = 0.1
+_HEALTH_BYTES_MAX: Final = 64 << 10
 _CLUSTER: Final = click.option(
     "--cluster", is_flag=True, help="use all endpoints from the cluster member list"
 )
@@ -100,7 +105,9 @@ def health(cli: Cli, *, cluster: bool) -> None:
 
 def _health(cli: Cli, url: str) -> Health:
     started = time.monotonic()
-    error = ""
+    if cli.would_expose_secret(url):
+        error = _public_health_error(cli.url_of(url), cli.flags.command_timeout)
+        return Health(url, not error, time.monotonic() - started, error)
     try:
         with cli.client_of(url) as client:
             with suppress(PermissionDenied):  # "Permission denied" still means the cluster is up.
@@ -110,6 +117,22 @@ def _health(cli: Cli, url: str) -> Health:
     except ZetcdError as failure:
         error, took = str(failure), time.monotonic() - started
     return Health(url, not error, took, error)
+
+
+def _public_health_error(url: str, seconds: float) -> str:
+    """Ask ``/health``, which makes the same checks without a login. Return "" if the member is healthy."""
+    address = parse_web_address(url)
+    try:
+        with closing(http.client.HTTPConnection(address.host, address.port, seconds)) as connection:
+            connection.request("GET", "/health")
+            response = connection.getresponse()
+            body = response.read(_HEALTH_BYTES_MAX)
+    except TimeoutError:
+        return DEADLINE_TEXT
+    except (OSError, http.client.HTTPException) as error:
+        return printable(f"/health: {error}")
+    is_healthy = response.status == http.client.OK
+    return "" if is_healthy else printable(f"/health: {body.decode(errors='replace').strip()}")
 
 
 def _alarms(client: Client) -> str:
@@ -154,7 +177,7 @@ def _status_with_data(client: Client, seconds: float) -> StatusResponse:
     deadline = time.monotonic() + seconds
     while REBUILDING in (response := client.status()).errors:
         if time.monotonic() >= deadline:
-            raise Unhealthy(REBUILDING)
+            raise at_deadline(Unhealthy(REBUILDING))
         time.sleep(_POLL_SECONDS)
     return response
 

@@ -17,8 +17,8 @@ GLOBAL_FLAGS = {
     Flag("write-out"): "output format (fields, json, simple, table)",
     Flag("hex", SWITCH): "print byte strings as hex encoded strings",
     Flag("debug", SWITCH): "print the effective global flags to stderr",
-    Flag("dial-timeout", DURATION): "timeout for connecting to each endpoint; with 0s, the endpoints share the "
-    "command timeout",
+    Flag("dial-timeout", DURATION): "timeout for connecting to each endpoint, unless --command-timeout is given and "
+    "shorter; with 0s, the endpoints share the command timeout",
     Flag("command-timeout", DURATION): "timeout for short-running commands",
     Flag("keepalive-time", DURATION): "ignored, because the server controls keepalive pings",
     Flag("keepalive-timeout", DURATION): "ignored, because the server controls keepalive pings",

@@ -11,6 +11,7 @@ from tests.unit.client.listeners import HOST, stream, web
 from tests.unit.client.scripted_server import ScriptedServer
 from zetcd.client import ClientOptions
 from zetcd.commands.zetcdctl import dialling
+from zetcd.commands.zetcdctl.cli import Cli, Flags
 from zetcd.errors import NotConnected
 from zetcd.messages.client import FrameType
 
@@ -60,3 +61,15 @@ def test_a_member_that_is_down_is_awaited_beside_a_wrong_port(monkeypatch):
         with ScriptedServer(port=down) as server, dialled.result() as client:
             client.put("key", "value")
             assert list(server.store) == [b"key"]
+
+
+@pytest.mark.parametrize("scheme", ["tcp://", ""])
+def test_an_explicit_dial_timeout_outlasts_the_default_command_timeout(scheme):
+    """The time that is already spent stands for a member that comes up late."""
+    with ScriptedServer() as server:
+        flags = Flags(endpoints=server.endpoint.replace("tcp://", scheme), dial_timeout=3600.0)
+        cli = Cli(flags, {"endpoints", "dial_timeout"}, profile={}, spent_seconds=15)
+        with cli.client as client:
+            assert client.member_id
+            client.put("key", "value")
+        assert 400 < server.expect(FrameType.REQ).deadline_ms <= 5001

@@ -1,9 +1,11 @@
 """Tests that the etcd API is the default only under the name etcdctl, and never for native options or ports."""
 
+import socket
 import sys
 import threading
 from http.server import BaseHTTPRequestHandler, HTTPServer
 
+import psutil
 import pytest
 
 from tests.unit.client.scripted_server import ScriptedServer
@@ -87,8 +89,12 @@ def options(**flags):
 @pytest.mark.parametrize(
     "flags",
     [
-        {"endpoints": "http://db:2379", "cacert": "ca.crt", "user": "root:secret"},
-        {"endpoints": "http://db:2379", "cacert": "members.pub", "auth_jwt_token": "token"},
+        {"endpoints": "http://203.0.113.1:2379", "cacert": "ca.crt", "user": "root:secret"},
+        {
+            "endpoints": "http://203.0.113.1:2379",
+            "cacert": "members.pub",
+            "auth_jwt_token": "token",
+        },
         {"endpoints": "tcp://127.0.0.1:1", "insecure_skip_tls_verify": True},
         {"endpoints": "tcp://127.0.0.1:1", "insecure_transport": False},
     ],
@@ -104,6 +110,12 @@ def test_tls_flags_that_protect_nothing_are_refused(flags):
 def test_http_outranks_tls_flags_if_no_secret_leaves_the_machine(flags):
     with Client(options=options(cacert="ca.crt", **flags)) as client:
         assert client.options.endpoints == (flags["endpoints"],)
+
+
+def test_a_password_may_go_to_every_address_of_this_machine():
+    entries = [each for entries in psutil.net_if_addrs().values() for each in entries]
+    urls = [f"http://{each.address}:1" for each in entries if each.family == socket.AF_INET]
+    assert options(endpoints=",".join(urls), cacert="ca.crt", user="a:b").endpoints == tuple(urls)
 
 
 def test_tls_flags_rule_out_a_failover_to_http():

@@ -10,7 +10,6 @@ from tests.unit.client.listeners import HOST, stream, web, zeromq
 from zetcd.client import ports
 from zetcd.commands.zetcdctl import probing
 from zetcd.commands.zetcdctl.cli import Cli, Flags
-from zetcd.commands.zetcdctl.main import run
 
 
 @pytest.fixture(autouse=True)
@@ -72,22 +71,6 @@ def test_the_profile_of_a_member_is_used_for_a_tls_port():
     with stream(tls) as secure:
         options = cli_of(secure, profile=profile).options()
     assert (options.endpoints, options.tls.ca_file) == ((f"https://{HOST}:{secure}",), "ca.crt")
-
-
-def test_a_new_password_is_not_sent_over_a_probed_http_port(capsys):
-    with stream(web) as clear:
-        assert run(
-            [
-                "--endpoints",
-                f"{HOST}:{clear}",
-                "--dial-timeout=30s",
-                "--command-timeout=30s",
-                "user",
-                "add",
-                "ada:secret",
-            ]
-        )
-    assert f"http://{HOST}:{clear} (unencrypted)" in capsys.readouterr().err
 
 
 def test_a_port_that_starts_to_answer_within_the_dial_timeout_is_found():
