@@ -8,6 +8,7 @@ from tests.integration.backups import backup
 from tests.integration.cluster import Cluster, client_of, wait_until
 from tests.integration.joining import new_node, wait_started, write_joining_config
 from zetcd.backup.member_state import poll
+from zetcd.client import Client, UnconfirmedSnapshot
 from zetcd.commands.zetcdctl.exits import Exit
 from zetcd.commands.zetcdctl.main import run
 from zetcd.commands.zetcdutl.files import open_snapshot
@@ -57,6 +58,15 @@ def test_only_a_lost_quorum_keeps_a_voter_or_a_learner_from_saving(tmp_path, cap
         assert save(voter.endpoint, "--allow-unconfirmed") == Exit.SUCCESS
         assert (revision_of(file), unconfirmed.exists()) == (revision, False)
         assert "Warning" in capfd.readouterr().err
+
+        written = bytearray()
+        with Client(voter.endpoint, timeout=1) as client:
+            with pytest.raises(UnconfirmedSnapshot, match="allow_unconfirmed"):
+                client.save_snapshot(written.extend, timeout=60)
+            assert not written
+            client.save_snapshot(written.extend, allow_unconfirmed=True, timeout=60)
+        file.write_bytes(written)
+        assert revision_of(file) == revision
 
 
 def test_one_run_of_the_archiver_fails_at_a_member_without_a_leader(tmp_path):

@@ -58,6 +58,7 @@ from zetcd.client.call import ResponseLost
 from zetcd.client.client import Client, Txn, Watch
 from zetcd.client.options import ClientOptions
 from zetcd.client.requests import FROM_KEY, delete, get, prefix_end, put
+from zetcd.client.snapshot import UnconfirmedSnapshot
 from zetcd.client.txn import create_revision, lease, mod_revision, value, version
 from zetcd.client.watch_stream import WatchCompacted
 
@@ -89,6 +90,7 @@ __all__ = [
     "Registration",
     "ResponseLost",
     "Txn",
+    "UnconfirmedSnapshot",
     "Watch",
     "WatchCompacted",
     "create_revision",

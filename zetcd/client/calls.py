@@ -7,9 +7,9 @@ from __future__ import annotations
 import time
 from collections.abc import Callable, Iterable, Iterator, Sequence
 from contextlib import suppress
-from typing import Unpack, overload
+from typing import Final, Unpack, overload
 
-from zetcd.client.arguments import wrong_type
+from zetcd.client.arguments import as_seconds, wrong_type
 from zetcd.client.base import ClientBase
 from zetcd.client.options import RENEW_RETRY_SECONDS, RENEW_SHARE
 from zetcd.client.requests import (
@@ -25,13 +25,13 @@ from zetcd.client.requests import (
     refuse_range_end,
     watch_request,
 )
-from zetcd.client.snapshot import download_steps
+from zetcd.client.snapshot import UnconfirmedSnapshot, download_steps
 from zetcd.client.txn import Conditions
 from zetcd.client.update import compare_and_swap
 from zetcd.client.users import UserCalls
 from zetcd.client.watch import Watch, WatchCalls
 from zetcd.common.scalars import LeaseID, NodeID, Revision
-from zetcd.errors import InvalidArgument, LeaseNotFound, ZetcdError
+from zetcd.errors import InvalidArgument, LeaseNotFound, NotSupportedForLearner, ZetcdError
 from zetcd.messages.cluster import (
     AlarmAction,
     AlarmMember,
@@ -86,6 +86,9 @@ lazy from zetcd.client.cache import PrefixCache
 lazy from zetcd.client.registration import Registration
 lazy from zetcd.health import Verdict
 lazy from zetcd.health.verdict import from_json
+
+#: The versions of etcd that always list the members from their own state.
+_WITHOUT_LINEARIZABLE_MEMBERS: Final = ("3.3.", "3.4.")
 
 
 class Calls(WatchCalls, UserCalls):
@@ -273,22 +276,33 @@ class Calls(WatchCalls, UserCalls):
         return self.call(DefragmentRequest(), DefragmentResponse, timeout)
 
     def save_snapshot(
-        self, write: Callable[[bytes], object], *, timeout: float | None = None
+        self,
+        write: Callable[[bytes], object],
+        *,
+        allow_unconfirmed: bool = False,
+        timeout: float | None = None,
     ) -> str:
         """Stream a snapshot from the connected member to ``write`` in chunks, and return the snapshot's version.
 
         The snapshot uses etcd's file format. ``timeout`` applies to each chunk separately. Note that the first chunk
         does not arrive until the member has copied its store.
 
+        The member first catches up with its cluster. To rescue the data of a cluster that has lost its quorum, pass
+        ``allow_unconfirmed``, which saves whatever the member has.
+
         Raises:
+            UnconfirmedSnapshot: the snapshot might lack acknowledged writes, so nothing was written.
             CorruptSnapshot: the snapshot was corrupted in transit.
         """
+        confirmed = None if allow_unconfirmed else self._catch_up(timeout)
         reads = download_steps(write)
         request, snapshot_id = next(reads), 0
         try:
             while True:
                 response = self.call(request, SnapshotReadResponse, timeout)
-                snapshot_id = response.id
+                is_first, snapshot_id = not snapshot_id, response.id
+                if is_first and confirmed not in (None, self.member_id):
+                    raise UnconfirmedSnapshot("the client has just moved to it")  # noqa: TRY301 - the handler discards the snapshot
                 request = reads.send(response)
         except StopIteration as end:
             return str(end.value)
@@ -298,6 +312,39 @@ class Calls(WatchCalls, UserCalls):
                 with suppress(ZetcdError):
                     self.call(SnapshotReadRequest(snapshot_id, -1), SnapshotReadResponse, 1.0)
             raise
+
+    def _catch_up(self, timeout: float | None) -> NodeID:
+        """Wait until the member has applied every acknowledged write, and return its id.
+
+        The wait outlasts the client's timeout, for up to ``timeout``, while the member has a leader and makes progress.
+        """
+        deadline = time.monotonic() + as_seconds(timeout, self.options.timeout)
+        step = self.options.timeout if timeout is None else min(timeout, self.options.timeout)
+        status = self.status(timeout=timeout)
+        while True:
+            try:
+                self._read_linearizably(status.version, step)
+            except ZetcdError as error:
+                applied, status = status.raft_applied_index, self.status(timeout=step)
+                is_advancing = status.leader and status.raft_applied_index > applied
+                if not is_advancing or time.monotonic() >= deadline:
+                    raise UnconfirmedSnapshot(str(error)) from error
+            else:
+                return self.member_id
+
+    def _read_linearizably(self, version: str, timeout: float) -> None:
+        """Make a linearizable call that neither an alarm nor a standby refuses."""
+        try:
+            if version.startswith(_WITHOUT_LINEARIZABLE_MEMBERS):
+                self.alarm_list(timeout=timeout)
+            else:
+                self.member_list(linearizable=True, timeout=timeout)
+        except NotSupportedForLearner as refusal:
+            # A learner of zetcd catches up before it refuses. One of etcd, which has no verdict, refuses at once.
+            try:
+                self.health(timeout=timeout)
+            except ZetcdError:
+                raise refusal from None
 
     def alarm_list(
         self, alarm: AlarmType = AlarmType.NONE, *, timeout: float | None = None

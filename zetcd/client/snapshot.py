@@ -6,10 +6,22 @@ from collections.abc import Callable, Generator
 from typing import Final
 lazy import hashlib
 
-from zetcd.errors import CorruptSnapshot
+from zetcd.errors import CorruptSnapshot, SnapshotUnavailable
 from zetcd.messages.cluster import SnapshotReadRequest, SnapshotReadResponse
 
 _DIGEST_BYTES: Final = 32
+
+
+class UnconfirmedSnapshot(SnapshotUnavailable):
+    """Raised before anything is written if no quorum confirms that the member has every acknowledged write."""
+
+    def __init__(self, reason: str) -> None:
+        super().__init__(
+            f"the member could not confirm that it is up to date: {reason}; save from another member, or, if the "
+            "cluster has lost its quorum, pass allow_unconfirmed=True"
+        )
+        self.number = SnapshotUnavailable.number
+        self.reason = reason
 
 
 def download_steps(

@@ -4,14 +4,13 @@ from __future__ import annotations
 
 import os
 import sys
-import time
 from contextlib import closing, suppress
 from pathlib import Path
-from typing import BinaryIO, Final
+from typing import BinaryIO
 
 import click
 
-from zetcd.client import Client
+from zetcd.client import Client, UnconfirmedSnapshot
 from zetcd.commands.etcd_image import warn_if_outside_volume
 from zetcd.commands.progress_bars import show_progress
 from zetcd.commands.zetcdctl.cli import Cli, command
@@ -19,10 +18,7 @@ from zetcd.commands.zetcdctl.exits import CtlError, Exit, bad_arguments, warn
 from zetcd.commands.zetcdctl.groups import CtlGroup
 from zetcd.common.go_text import os_error_text
 from zetcd.common.partial_file import PartialFile
-from zetcd.errors import NotSupportedForLearner, ZetcdError
-
-#: The versions of etcd that always list the members from their own state.
-_WITHOUT_LINEARIZABLE_MEMBERS: Final = ("3.3.", "3.4.")
+from zetcd.errors import ZetcdError
 
 
 @click.group("snapshot", cls=CtlGroup, short_help="Manages etcd node snapshots")
@@ -65,14 +61,13 @@ def save(cli: Cli, arguments: tuple[str, ...], *, allow_unconfirmed: bool) -> No
     try:
         with closing(partial):
             seconds = cli.timeout_of_long_call()
-            doubt = _catch_up(cli.client, seconds)
+            with os.fdopen(partial.descriptor, "wb", closefd=False) as file:
+                version, doubt = _download(cli.client, file, seconds)
+                file.flush()
+                os.fsync(file.fileno())
             is_refused = bool(doubt) and not allow_unconfirmed
             if is_refused:
                 path = path.with_name(f"{path.name}.unconfirmed")
-            with os.fdopen(partial.descriptor, "wb", closefd=False) as file:
-                version = _download(cli.client, file, seconds)
-                file.flush()
-                os.fsync(file.fileno())
             partial.publish(path)
     except OSError as error:
         raise CtlError(f"could not write {path} ({os_error_text(error)})", Exit.IO) from None
@@ -96,40 +91,9 @@ def save(cli: Cli, arguments: tuple[str, ...], *, allow_unconfirmed: bool) -> No
         sys.stdout.write(f"Server version {version}\n")
 
 
-def _catch_up(client: Client, seconds: float) -> str:
-    """Wait until the member has applied every acknowledged write. If that cannot be confirmed, return the reason.
+def _download(client: Client, file: BinaryIO, seconds: float) -> tuple[str, str]:
+    """Return the snapshot's version, and the reason why it is unconfirmed, if it is."""
 
-    The wait outlasts the command's timeout, for up to ``seconds``, while the member has a leader and makes progress.
-    """
-    deadline, status = time.monotonic() + seconds, client.status()
-    while True:
-        try:
-            _read_linearizably(client, status.version)
-        except ZetcdError as error:
-            applied, status = status.raft_applied_index, client.status()
-            is_advancing = status.leader and status.raft_applied_index > applied
-            if not is_advancing or time.monotonic() >= deadline:
-                return str(error)
-        else:
-            return ""
-
-
-def _read_linearizably(client: Client, version: str) -> None:
-    """Make a linearizable call that neither an alarm nor a standby refuses."""
-    try:
-        if version.startswith(_WITHOUT_LINEARIZABLE_MEMBERS):
-            client.alarm_list()
-        else:
-            client.member_list(linearizable=True)
-    except NotSupportedForLearner as refusal:
-        # A learner of zetcd catches up before it refuses. One of etcd, which has no verdict, refuses at once.
-        try:
-            client.health()
-        except ZetcdError:
-            raise refusal from None
-
-
-def _download(client: Client, file: BinaryIO, seconds: float) -> str:
     def write(blob: bytes) -> None:
         before = file.tell() >> 20
         file.write(blob)
@@ -139,7 +103,9 @@ def _download(client: Client, file: BinaryIO, seconds: float) -> str:
     show_progress("Waiting for the member to write the snapshot")
     try:
         # Use the long timeout, because the member copies its store before it starts sending data.
-        return client.save_snapshot(write, timeout=seconds)
+        return client.save_snapshot(write, timeout=seconds), ""
+    except UnconfirmedSnapshot as doubt:
+        return client.save_snapshot(write, allow_unconfirmed=True, timeout=seconds), doubt.reason
     finally:
         show_progress("")
 
