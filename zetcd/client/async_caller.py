@@ -22,6 +22,13 @@ def acquisition[Method: Callable[..., object]](method: Method) -> Method:
     return method
 
 
+async def let_receiver_wait() -> None:
+    """Yield to the creator of a task that only acquires. An eager task runs before its creator can await it."""
+    task = _current_task()
+    if _only_acquires(task) and not _callbacks(task):
+        await asyncio.sleep(0)
+
+
 class AsyncCaller(Caller):
     """The task for which this object was created. A task has one thread and one context."""
 

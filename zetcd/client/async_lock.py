@@ -15,7 +15,7 @@ from typing import Self
 
 from zetcd.client import recipe
 from zetcd.client.arguments import as_bytes
-from zetcd.client.async_caller import AsyncCaller, acquisition
+from zetcd.client.async_caller import AsyncCaller, acquisition, let_receiver_wait
 from zetcd.client.async_calls import AsyncCalls
 from zetcd.client.async_clean_up import GracefulTask, clean_up, finish
 from zetcd.client.async_client import AsyncClient
@@ -191,6 +191,7 @@ class _AsyncContender(Holding[asyncio.Lock]):
         self._session = session
 
     async def _acquire(self, value: bytes, *, waits: bool) -> bool:
+        await let_receiver_wait()
         self._clock.check()
         caller = self._caller()
         if self._is_in_block(caller):

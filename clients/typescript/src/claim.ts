@@ -10,7 +10,7 @@ import { backoff } from "./connector.js";
 import { ZetcdError } from "./errors.js";
 import type { Lease } from "./lease.js";
 import { messageOf } from "./log.js";
-import type { Settings } from "./options.js";
+import type { CallOptions, Settings } from "./options.js";
 import { compare, op } from "./requests.js";
 
 /** Interval in milliseconds between checks for a key that a delayed request may still create. */
@@ -133,7 +133,9 @@ export class Claim {
     this.#state = "cleaning";
     const known = { token };
     const step =
-      token === 0n && !this.#isInDoubt ? () => Promise.resolve() : () => this.remove(known, this.lease.signal);
+      token === 0n && !this.#isInDoubt
+        ? () => Promise.resolve()
+        : () => this.remove(known, { signal: this.lease.signal });
     const cleanup = new Cleanup(this.#context.settings, this.key, step, () => this.lease.isLost);
     void cleanup.done.then((isGone) => {
       this.#rest(isGone);
@@ -145,8 +147,8 @@ export class Claim {
    * Deletes the key if it has the given create revision. Because the deletion is conditional, it is harmless if it is
    * executed late.
    */
-  async remove(known: { token: bigint }, signal?: AbortSignal): Promise<void> {
-    const [{ client }, { key }, options] = [this.#context, this, signal ? { signal } : {}];
+  async remove(known: { token: bigint }, options: CallOptions = {}): Promise<void> {
+    const [{ client }, { key }] = [this.#context, this];
     known.token ||= (await client.get(key, options))?.createRevision ?? 0n;
     if (known.token === 0n) return;
     await client.txn({ if: [compare.createRevision(key, "=", known.token)], then: [op.delete(key)] }, options);

@@ -185,7 +185,7 @@ export class Contender {
     // Delete the key directly, because background cleanup has stopped and the lease may still exist in the cluster
     // for a short time.
     if (this.#token === 0n) return;
-    await this.#claim?.remove({ token: this.#token }, AbortSignal.timeout(timeout)).catch((error: unknown) => {
+    await this.#claim?.remove({ token: this.#token }, { timeout }).catch((error: unknown) => {
       if (!(error instanceof ZetcdError)) throw error;
       // The background cleanup may have deleted the key.
       throw new ZetcdError(error.reason, error.message, { code: error.code, number: error.number, outcome: "unknown" });

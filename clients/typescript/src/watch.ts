@@ -42,7 +42,7 @@ export class Watch implements AsyncIterable<Event> {
       stream.wake();
     };
     const deadline = performance.now() + timeout;
-    const timer = setTimeout(wake, timeout + 1);
+    const timer = setTimeout(wake, Math.min(timeout + 1, 2 ** 31 - 1));
     const forget = onAbort(signal, wake);
     try {
       session.watches.add(stream);

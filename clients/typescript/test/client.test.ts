@@ -274,6 +274,22 @@ test("a lock with a lease of its own is released in the background after a refus
   assert.equal(revocations, 2);
 });
 
+test("a release after the lease's end accepts a fractional timeout, and fails with a ZetcdError", async (context) => {
+  let transactions = 0;
+  const [client] = await connected(context, (received, gateway) => {
+    const { kind } = received.message;
+    const oldest = { kind: "RangeResponse", header, kvs: [{ key: "job/1", createRevision: header.revision }] };
+    const responses = [{ kind: "PutResponse", header }, oldest];
+    if (kind === "LeaseGrantRequest") gateway.reply(received, "LeaseGrantResponse", { header, id: 1, ttl: 2 });
+    else if (kind === "TxnRequest" && ++transactions === 1) {
+      gateway.reply(received, "TxnResponse", { header, succeeded: true, responses });
+    }
+  });
+  const lock = await client.lock("job", { lease: await client.lease(2) });
+  await once(lock.signal, "abort");
+  for (const timeout of [100.5, 100]) await assert.rejects(lock.release({ timeout }), ZetcdError);
+});
+
 const failedRenewals: Record<string, Answer> = {
   ignored: () => undefined,
   refused: (received, gateway) => {

@@ -185,11 +185,12 @@ def test_wait_for_acquires_on_behalf_of_the_task_that_calls_it(client, endpoints
     asyncio.run(main())
 
 
-@pytest.fixture
-def in_loop(endpoints):
+@pytest.fixture(params=[None, asyncio.eager_task_factory], ids=["lazy", "eager"])
+def in_loop(endpoints, request):
     """Run a coroutine function, and pass it a lease session."""
 
     async def main(function):
+        asyncio.get_running_loop().set_task_factory(request.param)
         async with (
             asyncio.timeout(PATIENCE_SECONDS),
             AsyncClient(endpoints, timeout=PATIENCE_SECONDS) as own,
