@@ -49,11 +49,11 @@ def test_a_flood_at_another_member_is_found_and_limited_by_what_top_prints(tmp_p
                 flooder.put(PREFIX + b"%d" % number, bytes(100_000))
             return control.run("top", "--endpoints", first.endpoint).stdout
 
-        text = eventually(flood_and_ask, lambda text: "tenth:" in text)
+        text = eventually(flood_and_ask, lambda text: " limit set " in text)
         type_into_shell(text.splitlines()[-1])
         (use,) = admin.call(LimitListRequest(), LimitListResponse).limits
         assert (use.limit.prefix, use.limit.keys) == (PREFIX, 5000)
-        assert use.limit.requests > 0
+        assert use.limit.write_rate > 0
 
         third.kill()
         found = eventually(

@@ -117,7 +117,7 @@ def top_of(
         prefixes=tuple(_row(usage, prefix=name) for name, usage in _top_rows(_by_prefix(flows))),
         advice=advice,
         load_advice=load_advice,
-        writer=writer_text(flows, seconds),
+        writer=writer_text(gateways, seconds),
     )
 
 

@@ -8,7 +8,7 @@ from __future__ import annotations
 
 import math
 from collections.abc import Sequence
-from typing import Final
+from typing import Final, NamedTuple
 
 from msgspec.structs import replace
 
@@ -32,8 +32,10 @@ _GROWTH_SHARE_MIN: Final = 0.1
 #: of the other clients.
 _HEAVY_LOAD_FACTOR: Final = 0.1
 _HEADROOM_FACTOR: Final = 2
+#: A limit is suggested only if it leaves the client at most this share of what it limits.
+_REMAINING_SHARE_MAX: Final = 0.5
 #: A limit on the write rate or on the number of watchers is suggested only if the client reaches the corresponding
-#: threshold.
+#: threshold, or if written bytes are most of its load.
 _WRITE_RATE_MIN: Final = 64 * 1024
 _WATCHERS_MIN: Final = 1_000
 #: Traffic from one user and address is treated as several clients (behind a proxy, for example) if it uses more than
@@ -51,6 +53,15 @@ _FLAGS: Final = {
     "response_bytes": "response-bytes",
     "connections": "connections",
 }
+#: What each suggested field of `Limit` reduces. A limit does not close the watchers that exist.
+_LIMITED: Final = {"requests": "calls", "write_rate": "written bytes", "watches": "future watchers"}
+
+
+class _Cut(NamedTuple):
+    """A value for one field of `Limit`, and the share that it leaves to the heavy client."""
+
+    limit: int
+    share: float
 
 
 def advice_for(
@@ -92,9 +103,10 @@ def growth_advice(
         return Step(f"{text} See which prefixes use the most space:", "zetcdctl du")
     mine = set(own)
     active = [each for each in spans if mine.intersection(each.flows)]
+    below, part = _whereabouts(own)
     text = (
         f"The heaviest writer is {_describe_client(own[0])}, which wrote about "
-        f"{mebibytes(int(size))}{_below(_main_prefix(own))}, {_until(min(each.age_seconds for each in active))}."
+        f"{mebibytes(int(size))}{below}, {_until(min(each.age_seconds for each in active))}.{part}"
     )
     if place is None:
         return Step(
@@ -102,25 +114,49 @@ def growth_advice(
             "its own user."
         )
     shared = total_of(each for each in flows if _covers(place, each) and each not in mine)
-    rate = (_HEAVY_LOAD_FACTOR * size + _HEADROOM_FACTOR * shared.received_bytes) / max(
-        1.0, sum(each.seconds for each in active)
-    )
-    numbers = {"write_rate": _round_up(rate / 1024) * 1024}
-    return _limit_advice(text + _side_effect(place, own, flows), place, numbers, limits)
+    seconds = max(1.0, sum(each.seconds for each in active))
+    cuts = {"write_rate": _cut([(size / seconds, shared.received_bytes / seconds)], unit=1024)}
+    return _limit_advice(text + _side_effect(place, own, flows), place, cuts, limits)
 
 
-def writer_text(flows: Sequence[Flow], seconds: int) -> str:
-    """Describe the client that makes the most writes, or return "" if no write was counted."""
+def writer_text(gateways: Sequence[GatewayTraffic], seconds: int) -> str:
+    """Describe the client that makes the most writes, or return "" if no write was counted.
+
+    The table also counts rejected writes, so a client that has stored nothing is set apart.
+    """
+    flows = [flow for each in gateways for flow in each.flows]
     writes = [replace(each, usage=Usage(each.usage.writes)) for each in flows if each.usage.writes]
-    own = _heaviest_client(writes)
-    if not own:
-        return ""
-    total = total_of(flows)
-    return (
-        f"The most writes come from {_describe_client(own[0])}"
-        f"{_below(_main_prefix(own))}: {100 * _load(own) / total.writes:.0f} % of them, with "
-        f"{_per_second(_load(own), seconds)} per second."
-    )
+    spans = [span for each in gateways for span in each.writes if span.age_seconds <= seconds]
+    stored = {(each.user, each.address) for span in spans for each in span.flows}
+    # A span merges its small flows, which then stand for any address or any client.
+    storing = [x for x in writes if stored & {(x.user, x.address), (x.user, None), (None, None)}]
+    busiest, own = _heaviest_client(writes), _heaviest_client(storing)
+    sentences = []
+    if busiest != own:
+        sentences.append(
+            f"{_share(busiest, writes)} of the writes are calls from {_describe_client(busiest[0])} that stored no "
+            "value, such as rejected puts or deletions."
+        )
+    if own:
+        below, part = _whereabouts(own)
+        sentences.append(
+            f"{'Apart from those, the' if sentences else 'The'} most writes come from {_describe_client(own[0])}"
+            f"{below}: {_share(own, writes)} of them, with {_per_second(_load(own), seconds)} per second.{part}"
+        )
+    return " ".join(sentences)
+
+
+def _share(part: Sequence[Flow], whole: Sequence[Flow]) -> str:
+    return f"{100 * _load(part) / (_load(whole) or 1):.0f} %"
+
+
+def _whereabouts(own: Sequence[Flow]) -> tuple[str, str]:
+    """Return a phrase for the prefix that has all of a client's writes, or else a sentence for one that has most."""
+    prefix = _main_prefix(own)
+    share = _share([each for each in own if each.prefix.startswith(prefix)], own)
+    if share == _share(own, own):
+        return _below(prefix), ""
+    return "", f" Of its writes, {share} are{_below(prefix)}."
 
 
 def _until(age_seconds: float) -> str:
@@ -131,22 +167,28 @@ def _until(age_seconds: float) -> str:
     return f"but has not written for at least {ago}"
 
 
-def _limit_advice(
-    text: str, place: Limit, numbers: dict[str, int], limits: Sequence[Limit]
-) -> Step:
+def _limit_advice(text: str, place: Limit, cuts: dict[str, _Cut], limits: Sequence[Limit]) -> Step:
+    cuts = {name: cut for name, cut in cuts.items() if cut.share <= _REMAINING_SHARE_MAX}
+    if not cuts:
+        return Step(
+            f"{text} No limit would reduce this load much. If it is unwanted, stop the client on its host."
+        )
     before = next((each for each in limits if Limit(each.user, each.prefix) == place), place)
     lower = {
-        name: n
-        for name, n in numbers.items()
-        if not 0 < getattr(before, name) <= _HEADROOM_FACTOR * n
+        name: cut
+        for name, cut in cuts.items()
+        if not 0 < getattr(before, name) <= _HEADROOM_FACTOR * cut.limit
     }
     if not lower:
         return Step(
             f"{text} The existing limit is already low enough. Note that the numbers shown include rejected calls."
         )
-    text += " If this load is unwanted, the following limit will reduce it to about a tenth:"
+    effects = " and ".join(
+        f"its {_LIMITED[name]} to about {100 * cut.share:.0f} %" for name, cut in lower.items()
+    )
+    text += f" If this load is unwanted, the following limit will reduce {effects}:"
     # `limit set` replaces the whole limit, so the command repeats the existing values.
-    return Step(text, _command(replace(before, **lower)))
+    return Step(text, _command(replace(before, **{name: cut.limit for name, cut in lower.items()})))
 
 
 def _suspect(flows: Sequence[Flow], *, needs_user: bool = False) -> tuple[list[Flow], Limit | None]:
@@ -172,9 +214,12 @@ def _main_prefix(own: Sequence[Flow]) -> bytes:
         below = [each for each in own if each.prefix.startswith(prefix)]
         children = sum_by_key((_child(prefix, each.prefix), each.usage) for each in below)
         whole = _load(below)
-        children.pop(prefix, None)
+        # The keys directly below a prefix compete with its children. Calls without any prefix do not.
+        direct = load_of(children.pop(prefix, Usage())) if prefix else 0.0
+        children.pop(b"", None)
         loads = sorted(((load_of(usage), child) for child, usage in children.items()), reverse=True)
-        if not loads or not _is_outlier(loads[0][0], loads[1][0] if loads[1:] else 0, whole):
+        second = max(direct, loads[1][0] if loads[1:] else 0)
+        if not loads or not _is_outlier(loads[0][0], second, whole):
             return prefix
         prefix = loads[0][1]
 
@@ -240,30 +285,35 @@ def _is_heavy(own: Sequence[Flow], flows: Sequence[Flow], seconds: int) -> bool:
 
 def _suggested_limits(
     place: Limit, own: set[Flow], gateways: Sequence[GatewayTraffic], seconds: int
-) -> dict[str, int]:
-    """Return the suggested limit values, based on the busiest gateway because limits are enforced per gateway."""
-    requests = write_rate = watches = 0.0
+) -> dict[str, _Cut]:
+    """Return a limit for each kind of load that matters for this client."""
+    usages = []
     for gateway in gateways:
         covered = [each for each in gateway.flows if _covers(place, each)]
         mine = total_of(each for each in covered if each in own)
-        others = total_of(each for each in covered if each not in own)
-        requests = max(
-            requests, (_HEAVY_LOAD_FACTOR * mine.calls + _HEADROOM_FACTOR * others.calls) / seconds
-        )
-        received = (
-            _HEAVY_LOAD_FACTOR * mine.received_bytes + _HEADROOM_FACTOR * others.received_bytes
-        )
-        write_rate = max(write_rate, received / seconds)
-        watches = max(
-            watches, _HEAVY_LOAD_FACTOR * mine.watchers + _HEADROOM_FACTOR * others.watchers
-        )
+        usages.append((mine, total_of(each for each in covered if each not in own)))
     usage = total_of(own)
-    numbers = {"requests": _round_up(requests)}
-    if usage.received_bytes >= _WRITE_RATE_MIN * seconds:
-        numbers["write_rate"] = _round_up(write_rate / 1024) * 1024
+    cuts = {"requests": _cut([(x.calls / seconds, y.calls / seconds) for x, y in usages])}
+    is_mostly_bytes = 2 * load_of(Usage(received_bytes=usage.received_bytes)) >= load_of(usage)
+    is_large = is_mostly_bytes or usage.received_bytes >= _WRITE_RATE_MIN * seconds
+    if is_large and usage.reads < usage.calls:
+        rates = [(x.received_bytes / seconds, y.received_bytes / seconds) for x, y in usages]
+        cuts["write_rate"] = _cut(rates, unit=1024)
     if usage.watchers >= _WATCHERS_MIN:
-        numbers["watches"] = _round_up(watches)
-    return numbers
+        cuts["watches"] = _cut([(x.watchers, y.watchers) for x, y in usages])
+    return cuts
+
+
+def _cut(amounts: Sequence[tuple[float, float]], unit: int = 1) -> _Cut:
+    """Choose a limit from the amounts of the heavy client and of the others at each gateway.
+
+    Each gateway enforces the limit separately, so the busiest one decides. The client also gets what the others leave.
+    """
+    wanted = max(_HEAVY_LOAD_FACTOR * mine + _HEADROOM_FACTOR * others for mine, others in amounts)
+    limit = _round_up(wanted / unit) * unit if wanted >= unit else _round_up(wanted)
+    before = sum(mine for mine, _ in amounts)
+    after = sum(min(mine, limit - others) for mine, others in amounts)
+    return _Cut(limit, after / before if before else 1.0)
 
 
 def _round_up(number: float) -> int:
@@ -275,10 +325,9 @@ def _round_up(number: float) -> int:
 
 def _sentences(place: Limit, own: Sequence[Flow], flows: Sequence[Flow], seconds: int) -> str:
     """Describe the heaviest client, and the other clients that the limit would affect."""
-    percent = 100 * _load(own) / (_load(flows) or 1)
     return (
         f"The highest load{_below(place.prefix)} comes from {_describe_client(own[0])}: "
-        f"{percent:.0f} % of the total, with "
+        f"{_share(own, flows)} of the total, with "
         f"{_rates(total_of(own), seconds)}.{_side_effect(place, own, flows)}"
     )
 

@@ -13,7 +13,7 @@ from zetcd.health.top import top_of
 from zetcd.health.top.flows import merge_flows
 from zetcd.health.top.write_history import WriteHistory
 from zetcd.messages.limits import Limit
-from zetcd.messages.top import Flow, GatewayTraffic, MemberTraffic, StorePressure, Usage
+from zetcd.messages.top import Flow, GatewayTraffic, MemberTraffic, StorePressure, Usage, WriteSpan
 
 FLOOD = Usage(60_000, 6_000_000)
 
@@ -92,6 +92,12 @@ def test_the_writer_that_filled_the_store_is_named_days_later():
     assert found.advice.command == "zetcdctl limit set user batch --write-rate 880KiB"
     assert "limit set user shop" not in top_text(found)
     assert "limit set user shop" in top_text(top_of_store(writes, is_full=False))
+
+
+def test_a_slow_writer_gets_a_limit_below_its_rate():
+    written = Flow("log", "a", b"/log/", Usage(received_bytes=9e7))
+    advice = top_of_store((WriteSpan(0, 180_000, (written,)),)).advice
+    assert advice.command == "zetcdctl limit set user log --write-rate 50"
 
 
 def test_nobody_is_blamed_for_a_store_that_filled_before_the_members_started():
