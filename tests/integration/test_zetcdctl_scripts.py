@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import asyncio
 import os
+import re
 import signal
 import socket
 import sys
@@ -17,6 +18,7 @@ from tests.integration.cluster import Cluster
 from tests.integration.signals import signal_another_thread
 from tests.integration.zetcdctl import Control
 from tests.waiting import wait_until
+from tests.wording import mentions
 from zetcd.client import AsyncClient, AsyncLeaseSession, Client, ClientOptions, LeaseSession
 from zetcd.commands.zetcdctl.exits import Exit
 
@@ -256,6 +258,22 @@ def test_an_orphan_without_group_or_environment_ends_with_zetcdctl(lock, send):
     wait_until(lambda: all(map(has_ended, steps)))
 
 
+@pytest.mark.parametrize("reset", ["env -i", "prlimit --locks=unlimited --rss=unlimited"])
+def test_a_job_under_two_locks_ends_with_the_outer_one(lock, reset):
+    """The step is outside the process group, and the inner guard would give it an hour."""
+    name = reset.split()[0]
+    inner = (sys.executable, "-m", "zetcd.commands.zetcdctl.main", "lock", name, "--ttl=1h")
+    job = f"{reset} timeout 1000 {STEP.replace('100', '1000')}; true"
+    holder = lock(*inner, "--", "sh", "-c", job, flags=["--ttl=10"])
+    step = announced(holder)
+    os.killpg(holder.pid, signal.SIGKILL)
+    try:
+        wait_until(lambda: has_ended(step))
+    finally:
+        with suppress(psutil.NoSuchProcess):
+            step.kill()
+
+
 def test_a_job_without_renewals_is_killed_before_its_lock_expires(lock, client):
     holder = lock("sh", "-c", f"{STEP}; true", flags=["--ttl=10"])
     step = announced(holder)
@@ -306,6 +324,26 @@ def test_a_transaction_sees_surplus_input_in_an_open_pipe(cluster, client, tmp_p
         with Control(cluster.endpoints).started("txn", under=under) as running:
             assert running.wait() == Exit.INVALID_INPUT
     assert not contenders(client)
+
+
+def test_a_transaction_in_a_pipe_that_stays_open_is_executed(cluster, client, tmp_path):
+    os.mkfifo(tmp_path / "input")
+    with (tmp_path / "input").open("r+b", buffering=0) as pipe:
+        pipe.write(b"\nput job/a 1\n\n\n")
+        under = ("sh", "-c", f'exec "$@" <{tmp_path}/input', "sh")
+        with Control(cluster.endpoints).started("txn", under=under) as running:
+            assert "--interactive" in running.lines(1)[0]
+            assert running.wait() == 0
+    assert len(contenders(client)) == 1
+
+
+@pytest.mark.parametrize(("script", "cause"), [("exit 3", "status 3"), ("kill $$", "signal 15")])
+def test_a_watch_ends_at_the_event_whose_program_fails(cluster, client, script, cause):
+    first, second = (client.put("job/event", each).header.revision for each in "12")
+    watch = ("watch", "job/event", f"--rev={first}", "--", "sh", "-c")
+    done = Control(cluster.endpoints).run(*watch, f"""[ $ETCD_WATCH_VALUE = '"1"' ] || {script}""")
+    assert done.returncode == Exit.ERROR
+    assert mentions(done.stderr, cause, f"--rev {second}")
 
 
 @pytest.mark.parametrize(("rest", "code"), [("put job/b 2\n", Exit.INVALID_INPUT), ("\n \n", 0)])
@@ -399,9 +437,25 @@ def test_a_resumed_mirror_copies_leased_keys_again(cluster, client):
     with mirror_of(cluster, f"--rev={revision + 1}"):
         assert copy_of(client, "lock").lease
     assert not client.get("job/to/plain").kvs
-    with mirror_of(cluster, "--no-leases"):
+    with mirror_of(cluster, "--no-leases", "--merge"):
         copy_of(client, "plain")
         assert not copy_of(client, "lock").lease
+
+
+def test_a_restarted_mirror_resumes_or_is_refused(cluster, client):
+    client.put("job/from/gone", "")
+    with mirror_of(cluster) as mirror:
+        for name in ("later", "last"):
+            client.put(f"job/from/{name}", "")
+            copy_of(client, name)
+        mirror.interrupt()
+        resumption = re.search(r"--rev \d+", mirror.lines(1)[0])[0].split()
+    client.delete("job/from/gone")
+    with mirror_of(cluster) as mirror:
+        assert mentions(mirror.lines(1)[0], "job/to/gone", "--rev", "--merge")
+        assert mirror.wait() == Exit.ERROR
+    with mirror_of(cluster, *resumption):
+        wait_until(lambda: not client.get("job/to/gone").kvs)
 
 
 @pytest.fixture

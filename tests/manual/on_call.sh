@@ -44,7 +44,7 @@ kill $!
 printf '\nput /orders/3 ink\n\n\n' | zetcdctl txn | says SUCCESS
 zetcdctl lock nightly-job -- echo locked | says locked
 zetcdctl lock nightly-job --keep-running -- echo fenced | says fenced
-zetcdctl make-mirror --no-leases --prefix /orders/3 --dest-prefix /copy https://node2:2379 \
+zetcdctl make-mirror --no-leases --merge --prefix /orders/3 --dest-prefix /copy https://node2:2379 \
   --dest-cacert /etc/zetcd/ca.crt --dest-cert /etc/zetcd/root.crt --dest-key /etc/zetcd/root.key &
 until zetcdctl get /copy | says ink; do kill -0 $!; done
 kill $!

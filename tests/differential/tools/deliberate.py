@@ -182,7 +182,6 @@ IN_SCRIPTS: dict[str, Script | None] = {
         "$CTL lease keep-alive 1 >&2; echo $?", "1", "0"
     ),
     "the first renewal of `lease keep-alive` gets no answer": None,
-    "the program of `watch KEY -- PROGRAM` fails": None,
     "SIGINT in other commands, such as `watch`, `lease keep-alive`, `make-mirror` and `defrag`": None,
     "the member of `snapshot save` has no quorum": None,
     "SIGINT in `snapshot save`": None,
@@ -198,6 +197,12 @@ IN_SCRIPTS: dict[str, Script | None] = {
     "`user add` or `user passwd` with `--interactive=false`": Script(_PASSWORD, "two words", "two"),
     "`make-mirror` copies a leased key": Script(
         f"{_MIRROR} $CTL get to/k -w json | grep -c lease; $CTL del to/k >&2", "1", "0"
+    ),
+    "the destination of `make-mirror` has keys": Script(
+        '$CTL put full/k v >&2; timeout 10 $CTL make-mirror --prefix none/ --dest-prefix full/ "$ETCDCTL_ENDPOINTS"; '
+        "echo $?",
+        "1",
+        "124",
     ),
     "SIGTERM in `make-mirror`": Script(f"{_MIRROR} echo $code; $CTL del to/k >&2", "5", "143"),
     "a member's name in the output of `member add` has characters such as `$`": Script(

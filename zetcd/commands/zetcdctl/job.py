@@ -72,13 +72,13 @@ class Job:
     def run(self, key: bytes, token: int, deadlines: Callable[[], Deadlines]) -> int:
         """Run the program within ``deadlines``, which can move, and return the exit code as a shell would report it."""
         variables = {**os.environb, b"ETCD_LOCK_KEY": key, b"ETCD_LOCK_REV": b"%d" % token}
-        with closing(Guard(key)) as guard:
+        with closing(Guard()) as guard:
             guard.order(0, Deadlines())
             first = deadlines()
             if time.monotonic() >= first.terminate_at:
                 raise CtlError(f"the lock was lost before {self.name} was started")
             guard.order(0, first)
-            process = self._start(variables, guard)
+            process = self._start({**variables, guard.variable: b"1"}, guard)
 
             def consult(number: int) -> bool:
                 pid = process.pid if process.returncode is None else 0

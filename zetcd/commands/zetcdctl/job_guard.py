@@ -24,6 +24,7 @@ from zetcd.commands.zetcdctl.job_steps import (
     new_mark,
     send_signal,
     set_mark,
+    variable_of,
     with_descendants,
 )
 from zetcd.common.process_list import show_command_line
@@ -72,13 +73,15 @@ def _ask(process: subprocess.Popen[bytes], question: bytes) -> bool | None:
 class Guard:
     """Starts the guard and the witness, and talks to them."""
 
-    def __init__(self, lock_key: bytes) -> None:
-        """Start a guard for the job whose ``ETCD_LOCK_KEY`` is ``lock_key``, and mark all later child processes."""
+    def __init__(self) -> None:
+        """Start a guard for a job, and mark all later child processes."""
         mark = new_mark()
         # The witness comes first, so that the guard does not take it for a step.
         self._witness = _start("witness()", None)
-        self._process = _start(f"serve({lock_key.hex()!r}, {mark})", 0)
+        self._process = _start(f"serve({mark})", 0)
         set_mark(mark)
+        #: The variable that the job must get.
+        self.variable = variable_of(mark)
         self.has_fired = False
         self.is_dead = False
 
@@ -106,10 +109,9 @@ class Guard:
 class _Steps:
     """The job's running processes, as the guard sees them."""
 
-    def __init__(self, lock_key: bytes, mark: int) -> None:
+    def __init__(self, mark: int) -> None:
         self._owner = os.getppid()
         self._mark = mark
-        self._variable = b"ETCD_LOCK_KEY=" + lock_key
         self._unrelated = with_descendants(lambda each: each.parent == self._owner).keys()
         self.known: set[int] = set()
 
@@ -127,10 +129,7 @@ class _Steps:
         if os.getppid() == self._owner:
             return process.is_step_of(self._owner, self.known)
         # The orphans that zetcdctl had adopted have moved on, so only what they inherited identifies them.
-        # env(1) can clear the variable, and su(1) can reset the mark.
-        return process.is_in_session and (
-            process.has_mark(self._mark) or process.has_variable(self._variable)
-        )
+        return process.is_in_session and process.has_mark(self._mark)
 
 
 def witness() -> None:
@@ -140,12 +139,12 @@ def witness() -> None:
         os.write(1, bytes([question[0] in signal.sigpending() and signal.sigwait(question)]))
 
 
-def serve(hex_key: str, mark: int) -> None:
+def serve(mark: int) -> None:
     """Follow the orders on stdin. When they end, stop the job, unless it has no deadlines."""
     show_command_line(
         "guard of a job under a lock"
     )  # Killing zetcdctl by name must spare the guard.
-    steps, deadlines = _Steps(bytes.fromhex(hex_key), mark), Deadlines()
+    steps, deadlines = _Steps(mark), Deadlines()
     inputs, has_fired = [0], False
     while inputs or steps.find():
         if select.select(inputs, [], [], _POLL_SECONDS)[0]:

@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import os
 import resource
+import sys
 from collections import defaultdict
 from collections.abc import Callable, Collection, Iterator
 from contextlib import suppress
@@ -14,6 +15,9 @@ from zetcd.common.process_list import stat_fields
 
 #: The limit on file locks, which Linux does not enforce, and which `resource` has no name for.
 _RLIMIT_LOCKS: Final = 10
+#: The limits that can carry a mark, one for each nested lock. The others are those on resident memory, which is not
+#: enforced either, and on real-time CPU use, for which a mark means millennia.
+_MARK_LIMITS: Final = (_RLIMIT_LOCKS, 5, 15)
 
 
 class Process(NamedTuple):
@@ -28,16 +32,13 @@ class Process(NamedTuple):
         """Return whether this is a child of ``owner``. One in another session is a daemon, unless it is ``known``."""
         return self.parent == owner and (self.is_in_session or self.pid in known)
 
-    def has_variable(self, variable: bytes) -> bool:
-        """Return whether the process was started with ``NAME=value``."""
-        with suppress(OSError):
-            return b"\0%s\0" % variable in b"\0" + Path(f"/proc/{self.pid}/environ").read_bytes()
-        return False
-
     def has_mark(self, mark: int) -> bool:
-        """Return whether the process has inherited ``mark`` from a caller of `set_mark`."""
+        """Return whether the process has inherited ``mark``. env(1) can clear the variable, and su(1) the limit."""
+        return self._has("limits", b" %d " % mark) or self._has("environ", variable_of(mark) + b"=")
+
+    def _has(self, file: str, text: bytes) -> bool:
         with suppress(OSError):
-            return b" %d " % mark in Path(f"/proc/{self.pid}/limits").read_bytes()
+            return text in Path(f"/proc/{self.pid}/{file}").read_bytes()
         return False
 
 
@@ -46,10 +47,19 @@ def new_mark() -> int:
     return (1 << 62) + int.from_bytes(os.urandom(7))
 
 
+def variable_of(mark: int) -> bytes:
+    """Return the environment variable that carries ``mark``. Its name differs from those of outer locks."""
+    return b"ZETCDCTL_JOB_%d" % mark
+
+
 def set_mark(mark: int) -> None:
-    """Mark this process and its future descendants with a limit, which survives a change of environment."""
-    with suppress(OSError, ValueError):  # The hard limit is too low.
-        resource.setrlimit(_RLIMIT_LOCKS, (mark, resource.getrlimit(_RLIMIT_LOCKS)[1]))
+    """Mark this process and its future descendants with a limit that neither the user nor an outer lock has set."""
+    for limit in _MARK_LIMITS if sys.platform == "linux" else ():
+        soft, hard = resource.getrlimit(limit)
+        if soft == resource.RLIM_INFINITY:
+            with suppress(OSError):  # A sandbox may forbid the call.
+                resource.setrlimit(limit, (mark, hard))
+            return
 
 
 def with_descendants(is_root: Callable[[Process], bool]) -> dict[int, Process]:

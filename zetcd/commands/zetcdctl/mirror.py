@@ -13,14 +13,15 @@ from typing import Final, TypedDict, Unpack
 import click
 from msgspec.structs import replace
 
-from zetcd.client import Client, Watch
+from zetcd.client import Client, Watch, WatchCompacted
 from zetcd.client.requests import delete, prefix_range, put, watch_request
 from zetcd.commands.zetcdctl.cli import Cli, Flags, command, emit, number, raw_bytes
-from zetcd.commands.zetcdctl.exits import Exit, bad_arguments, warn
+from zetcd.commands.zetcdctl.exits import CtlError, Exit, bad_arguments, warn
 from zetcd.commands.zetcdctl.signals import Stopped, stoppable
 from zetcd.commands.zetcdctl.twin_leases import TwinLeases
+from zetcd.common.go_text import quote
 from zetcd.common.scalars import LeaseID, Revision
-from zetcd.errors import LeaseNotFound
+from zetcd.errors import LeaseNotFound, PermissionDenied
 from zetcd.messages.kv import DeleteRangeRequest, Event, EventType, KeyValue, PutRequest
 
 #: The number of keys to read per request.
@@ -41,6 +42,7 @@ class MirrorFlags(TypedDict):
     dest_prefix: bytes
     no_dest_prefix: bool
     rev: int
+    merge: bool
     no_leases: bool
     max_txn_ops: int
     dest_cert: str
@@ -63,9 +65,27 @@ class Mirror:
     #: None if keys are copied without their leases.
     twins: TwinLeases | None
     copied: int = 0
+    #: The first revision that has yet to be mirrored, or 0 while the existing keys are copied.
+    next_revision: Revision = 0
     #: The keys in the destination that are attached to a twin.
     leased: set[bytes] = field(default_factory=set)
     _report_at: float = field(default_factory=lambda: time.monotonic() + _REPORT_SECONDS)
+
+    def refuse_filled_target(self) -> None:
+        """Refuse a destination that has keys, because a copy would not remove those that the source has deleted."""
+        key, range_end = prefix_range(self.new_prefix)
+        try:
+            found = self.target.get(key, range_end=range_end, limit=1, keys_only=True).kvs
+        except PermissionDenied:
+            problem = "the destination's user may not check it for existing keys"
+        else:
+            if not found:
+                return
+            problem = f"the destination already has keys, such as {quote(found[0].key)}"
+        raise CtlError(
+            f"{problem}. Any that the source has deleted would stay. To resume a mirror, add the --rev that it printed "
+            "when it stopped. To copy over the existing keys, add --merge"
+        )
 
     def copy_keys(self, is_wanted: Callable[[KeyValue], bool] = lambda _: True) -> Revision:
         """Copy the existing keys and return the revision at which they were read."""
@@ -97,19 +117,20 @@ class Mirror:
         """Mirror changes one revision at a time, beginning at ``start``, until an error occurs."""
         key, range_end = prefix_range(self.prefix)
         request = watch_request(key, range_end=range_end, start_revision=start)
+        self.next_revision = start
         with self.source.open_watch(request) as watch:
             while True:
-                self._replace_lapsed(start)
+                self._replace_lapsed(self.next_revision)
                 events = self._next_events(watch)
                 self._tend()
                 if self.twins:
                     # One round trip for each new lease would let the mirror fall behind on a long link.
                     self.twins.of({each.kv.lease for each in events} - {0})
                 for revision, together in groupby(events, lambda event: event.kv.mod_revision):
-                    self._replace_lapsed(start)
+                    self._replace_lapsed(self.next_revision)
                     for batch in batches(map(self._change, together), self.operations_max):
                         self._write(batch)
-                    start = revision + 1
+                    self.next_revision = revision + 1
 
     def _next_events(self, watch: Watch) -> list[Event]:
         """Wait for events until other work is due, and return about a page of those that have arrived."""
@@ -208,6 +229,11 @@ def batches(
     default=0,
     help="start mirroring at this revision, and copy only the leased keys first",
 )
+@click.option(
+    "--merge",
+    is_flag=True,
+    help="copy into a destination that has keys, and keep those that the source lacks",
+)
 @click.option("--no-leases", is_flag=True, help="copy leased keys as permanent keys")
 @click.option(
     "--max-txn-ops", type=number, default=128, help="maximum number of operations per transaction"
@@ -230,7 +256,8 @@ def batches(
 def make_mirror(cli: Cli, destination: tuple[str, ...], **flags: Unpack[MirrorFlags]) -> int:
     """Mirror keys to the cluster at DESTINATION.
 
-    The command copies all existing keys, and then continues to copy changes until interrupted.
+    The command copies all existing keys, and then continues to copy changes until interrupted. It refuses a
+    destination that has keys below the prefix, unless you pass --rev or --merge.
 
     Each lease gets a twin in the destination, which the command renews. Leased keys therefore expire there after it
     stops. Revisions and users are not copied.
@@ -246,29 +273,39 @@ def make_mirror(cli: Cli, destination: tuple[str, ...], **flags: Unpack[MirrorFl
         )
     prefix = flags["prefix"]
     kept = b"" if flags["no_dest_prefix"] else prefix
-    target = Cli(_flags_of_target(cli.flags, destination[0], flags), {"endpoints"}, profile={})
+    given = {"endpoints"} | (cli.given & {"dial_timeout", "command_timeout"})
+    target = Cli(_flags_of_target(cli.flags, destination[0], flags), given, profile={})
     with closing(target), suppress(Stopped), stoppable():
         twins = None if flags["no_leases"] else TwinLeases(cli.client, target.client)
         new_prefix = flags["dest_prefix"] or kept
         mirror = Mirror(cli.client, target.client, prefix, new_prefix, flags["max_txn_ops"], twins)
-        _run(mirror, flags["rev"])
+        _run(mirror, flags["rev"], merges=flags["merge"])
     return Exit.INTERRUPTED
 
 
-def _run(mirror: Mirror, start: Revision) -> None:
+def _run(mirror: Mirror, start: Revision, *, merges: bool) -> None:
     try:
         # Like etcdctl, copy all existing keys first unless --rev is greater than 1.
         if start > 1:
             mirror.copy_leased_keys(start)
         else:
+            if not merges:
+                mirror.refuse_filled_target()
             start = mirror.copy_keys() + 1
         mirror.follow(start)
+    except WatchCompacted as error:
+        mirror.next_revision = 0
+        raise CtlError(
+            f"{error}. Mirror again without --rev, into an empty destination or with --merge"
+        ) from error
     finally:
         if mirror.leased:
             warn(
                 f"leased keys that will now expire in the destination: {len(mirror.leased)}. "
-                "To make them permanent, mirror again with --no-leases, and without --rev."
+                "To make them permanent, mirror again with --no-leases --merge, and without --rev."
             )
+        if mirror.next_revision:
+            warn(f"the mirror has stopped. To resume it, add --rev {mirror.next_revision}.")
 
 
 def _flags_of_target(own: Flags, endpoint: str, flags: MirrorFlags) -> Flags:

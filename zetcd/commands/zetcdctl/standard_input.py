@@ -4,8 +4,10 @@ from __future__ import annotations
 
 import os
 import sys
+import time
 from collections.abc import Iterator
 from io import BufferedIOBase
+from select import select
 from typing import Final, cast
 
 from zetcd.commands.zetcdctl.exits import CtlError
@@ -55,14 +57,24 @@ def read_password_line() -> bytes:
     return bytes(line.rstrip(b"\r"))
 
 
-def waiting_line() -> bytes:
-    """Return the next line that is not blank, or nothing if that would mean waiting for the writer."""
-    stream = _stream()
-    # Polling the descriptor would miss what is already in the stream's buffer.
+def next_line(seconds: float) -> bytes | None:
+    """Wait up to ``seconds`` for a line that is not blank. Return b"" if the input ends, and None if it stays open."""
+    stream, deadline = _stream(), time.monotonic() + seconds
+    while (rest := _arrived(stream)) != b"":
+        if rest and not rest.isspace():
+            return rest.lstrip().partition(b"\n")[0].rstrip()
+        left = deadline - time.monotonic()
+        if left <= 0:
+            return None
+        select([stream], [], [], left)
+    return b""
+
+
+def _arrived(stream: BufferedIOBase) -> bytes | None:
+    """Read without waiting. Polling the descriptor would miss what is already in the stream's buffer."""
     was_blocking = os.get_blocking(stream.fileno())
     os.set_blocking(stream.fileno(), False)
     try:
-        rest = stream.read(_BLOCK_BYTES) or b""
+        return stream.read(_BLOCK_BYTES)
     finally:
         os.set_blocking(stream.fileno(), was_blocking)
-    return rest.lstrip().partition(b"\n")[0].rstrip()

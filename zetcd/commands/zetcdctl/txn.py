@@ -9,13 +9,15 @@ from typing import Final
 import click
 
 from zetcd.commands.zetcdctl.cli import Cli, command
-from zetcd.commands.zetcdctl.exits import bad_arguments
-from zetcd.commands.zetcdctl.standard_input import read_input, waiting_line
+from zetcd.commands.zetcdctl.exits import bad_arguments, warn
+from zetcd.commands.zetcdctl.standard_input import next_line, read_input
 from zetcd.commands.zetcdctl.txn_syntax import invalid, parse_compare, parse_operation
 from zetcd.common.go_text import quote
 from zetcd.messages.kv import TxnRequest, TxnResponse
 
 _SHOWN_BYTES: Final = 60
+#: How long to wait for the end of a pipe. Some programs close it only after they have read the result.
+_END_SECONDS: Final = 2.0
 
 #: The prompts for the three sections. They are only shown with ``--interactive``.
 PROMPTS: Final = (
@@ -87,9 +89,24 @@ def txn(cli: Cli, arguments: tuple[str, ...], *, interactive: bool) -> None:
 
     _ = cli.credentials  # A password precedes the transaction in the input.
     request = read_txn(stdin_lines(), prompt)
-    if not interactive and (surplus := waiting_line()):
+    _refuse_surplus(is_interactive=interactive)
+    cli.show(cli.client.call(request, TxnResponse))
+
+
+def _refuse_surplus(*, is_interactive: bool) -> None:
+    """Check the rest of the input before the commit, after which a failure would invite a repetition."""
+    is_terminal = sys.stdin.isatty()
+    if is_interactive and is_terminal:
+        return
+    waits = not (is_interactive or is_terminal)
+    surplus = next_line(_END_SECONDS if waits else 0.0)
+    if surplus:
         raise invalid(
             f"{quote(surplus[:_SHOWN_BYTES])} follows the third section, so nothing was executed. Check the blank "
             "lines, and run txn once for each transaction"
         )
-    cli.show(cli.client.call(request, TxnResponse))
+    if surplus is None and waits:
+        warn(
+            f"the input has not ended after {_END_SECONDS:g} s, so this transaction is executed, and anything later is "
+            "ignored. To avoid the wait, close the input or add --interactive."
+        )

@@ -89,7 +89,8 @@ def watch(cli: Cli, **flags: Unpack[WatchFlags]) -> None:
     If RANGE_END is given, the watch covers the keys from KEY up to RANGE_END.
 
     If a program is given after --, it is run for each event. The program receives the environment variables
-    ETCD_WATCH_REVISION, ETCD_WATCH_EVENT_TYPE, ETCD_WATCH_KEY and ETCD_WATCH_VALUE.
+    ETCD_WATCH_REVISION, ETCD_WATCH_EVENT_TYPE, ETCD_WATCH_KEY and ETCD_WATCH_VALUE. If it fails, the watch ends with
+    exit code 1.
     """
     cli.check()
     if flags["interactive"]:
@@ -135,8 +136,12 @@ def _run_program(program: list[str], response: WatchResponse) -> None:
             done = subprocess.run(program, env=variables, check=False)  # noqa: S603 - the user's own
         except OSError as error:
             raise CtlError(f"failed to run command {program[0]!r}: {error.strerror}") from None
-        if done.returncode:
-            sys.stderr.write(f"command {program} error (exit status {done.returncode})\n")
+        if code := done.returncode:
+            cause = f"exit status {code}" if code > 0 else f"signal {-code}"
+            raise CtlError(
+                f"command {program} error ({cause}). To resume at this event, add --rev {event.kv.mod_revision}. "
+                "To ignore such failures, write: -- sh -c 'PROGRAM || true'"
+            )
 
 
 def _variable(value: bytes) -> bytes:
