@@ -121,7 +121,9 @@ class NativeCaller:
     async def call(self, operation: Operation, seconds: float) -> Message:
         if isinstance(operation.request, SnapshotReadRequest):
             content = bytearray()
-            await self._client.save_snapshot(content.extend, timeout=seconds)
+            await self._client.save_snapshot(
+                content.extend, allow_unconfirmed=True, timeout=seconds
+            )
             return _saved(bytes(content))
         fence = self._client._session.fence
         unfenced, is_promised = fence.unfenced_count, self._client.has_fence
