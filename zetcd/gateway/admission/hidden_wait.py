@@ -2,7 +2,8 @@
 
 Invariants
     - A request is held before it has any effect, so every error from here is safe to retry.
-    - Held requests take at most a quarter of a gateway's or a session's capacity. Further ones fail at once.
+    - Requests for hidden keys take at most a quarter of a gateway's or a session's capacity. Further ones fail at once.
+    - No request fails for lack of room while it only waits for the search, which every cluster runs.
 """
 
 from math import ceil
@@ -114,7 +115,7 @@ class HiddenWait:
         if hidden is None:
             return False
         is_full = len(self._held) >= self._held_max or self._held_bytes >= _HELD_BYTES_MAX
-        if is_full or self._is_overdue(pending, hidden, now):
+        if (is_full and hidden.ttl) or self._is_overdue(pending, hidden, now):
             raise self._error(hidden, now)
         self._hold(_Held(pending, step, hidden), now)
         return True

@@ -312,6 +312,16 @@ def test_during_a_long_search_single_keys_are_decided_at_once_and_ranges_after_i
     assert [stage.has_answer(each) for each in sent] == [True, False, True, False]
 
 
+def test_the_search_fails_no_call_in_a_cluster_that_was_never_recovered():
+    stage = Stage(options_of(pending_requests_max=8))
+    stage.hello()
+    store(stage, *COPY, *(LeaseGrantRequest(60, 10 + each) for each in range(3 * STEP_RECORDS)))
+    stage.gateway.service.set_backend(stage.backend)
+    sent = [stage.request(RangeRequest(**QUEUE, serializable=True)) for _ in range(6)]
+    stage.settle()
+    assert [stage.answer(each).count for each in sent] == [1] * 6
+
+
 @pytest.mark.parametrize("listed_max", [0, 700, 10_000])
 def test_every_key_of_a_large_lease_is_hidden_however_few_are_listed(stage, listed_max):
     names = [b"p%04d" % each for each in range(2 * STEP_RECORDS + 1)]
