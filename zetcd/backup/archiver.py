@@ -424,7 +424,7 @@ class Archiver:
         return found
 
     def take_over(self) -> None:
-        """Choose this folder if a recovery has asked for that. Any thread may call this."""
+        """Choose this folder if a recovery has replaced the default one. Any thread may call this."""
         # The request may be for the history that has just replaced this archiver's.
         if not self._is_extra and history_of(self.paths.wal_dir) == self._history:
             take_over(self.archive, self.paths.wal_dir)

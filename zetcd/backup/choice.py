@@ -1,7 +1,8 @@
 """Reads what `zetcd.core.archive.choice` needs to know about an archive's folders, and records choices.
 
 A recovered cluster has no folder until it has a leader. A recovery that replaces a cluster therefore only leaves a file
-beside the new log, and the archiver records the choice once it has begun the folder.
+beside the new log, and the archiver records the choice once it has begun the folder. A forced cluster
+needs no such file if it has every entry of the default folder, because the two have not forked.
 """
 
 import time
@@ -19,8 +20,10 @@ from zetcd.core.archive.manifests import ChoiceRecord
 from zetcd.core.archive.object_names import exact_name_of, parse_folder
 from zetcd.core.archive.ranks import chosen_name, next_rank
 from zetcd.errors import DataDirMismatch, ZetcdError
+from zetcd.messages.raft import HistoryOrigin
 from zetcd.offline.owner import as_owner_of
 from zetcd.runtime.files.durable import FILE_MODE, OSFileSystem
+from zetcd.runtime.files.history_file import read_history
 
 
 def read_folder(archive: StoredArchive) -> Folder:
@@ -96,14 +99,29 @@ def request_take_over(wal_dir: Path) -> None:
     OSFileSystem().sync_directory(str(wal_dir))
 
 
+def _continues_default(archive: StoredArchive, wal_dir: Path) -> bool:
+    """Return whether a cluster was forced from all of the default folder, and no choice has passed it over since."""
+    history = read_history(OSFileSystem(), str(wal_dir))
+    if history.origin is not HistoryOrigin.FORCED:
+        return False
+    others = _readable(each for each in folders_beside(archive) if each.name != archive.name)
+    default = default_folder(others).default
+    return any(
+        (each.name, each.ranked.history) == (default, f"{history.parent:016x}")
+        and each.last_entry <= history.fork_index
+        and exact_name_of(archive.name) not in (each.ends or ())
+        for each in others
+    )
+
+
 def take_over(archive: StoredArchive, wal_dir: Path) -> None:
-    """Choose an archiver's folder if `request_take_over` has asked for that."""
-    request = wal_dir / TAKE_OVER_NAME
-    if not exists(request):
-        return
-    ranked = archive.ranked()
+    """Choose an archiver's folder if `request_take_over` has asked for that, or if it continues the default one."""
+    request, ranked = wal_dir / TAKE_OVER_NAME, archive.ranked()
+    is_requested = exists(request)
     # A member that starts late, or a copy of its disk, must not overrule what has happened since the recovery.
-    if not ranked.is_chosen and not ranked.fork_index:
+    is_new = not ranked.is_chosen and not ranked.fork_index
+    if is_new and (is_requested or _continues_default(archive, wal_dir)):
         choose(archive, folders_beside(archive))
         structlog.get_logger().info("restores now default to this folder", folder=archive.name)
-    request.unlink()
+    if is_requested:
+        request.unlink()

@@ -31,13 +31,18 @@ def archive_ends(
 
     ``local`` is a member whose log is on this machine.
     """
+    chosen = _chosen_beside_own(folders, found)
     for _, archive in folders:
         # A bare cluster id would select another folder once old images have begun one.
         name = exact_name(archive)
         try:
             listing, kinship = list_ranges(archive), _kinship(archive, found, local)
-            if kinship is Kinship.LATER and _is_chosen(folders, found):
-                kinship = Kinship.EARLIER
+            # A choice overrules the order in which histories began, because it may go back to an older one.
+            if chosen is not None and kinship in (Kinship.EARLIER, Kinship.LATER):
+                if archive is chosen:
+                    kinship = Kinship.LATER
+                elif chosen.ranked().history == found.history:
+                    kinship = Kinship.EARLIER
         except (ZetcdError, OSError) as error:
             note(f"the archive's folder {name}: {cause_of(error)}")
             continue
@@ -47,12 +52,15 @@ def archive_ends(
             yield ArchiveEnd(name, kinship, last.last_entry, last.last_revision, last.last_time)
 
 
-def _is_chosen(folders: Sequence[NamedFolder], found: Candidates) -> bool:
-    """Return whether an administrator has gone back to the members' history."""
-    reason, default, _ = decide(folders)
-    if reason is not Reason.CHOSEN:
-        return False
-    return matching(folders, default)[0].archive.ranked().history == found.history != ""
+def _chosen_beside_own(folders: Sequence[NamedFolder], found: Candidates) -> StoredArchive | None:
+    """Return the folder whose choice stands, if the members' history has a folder too. Errors count as no choice."""
+    if len(folders) > 1 and found.history:
+        with suppress(ZetcdError, OSError):
+            reason, default, _ = decide(folders)
+            has_own = any(each.archive.ranked().history == found.history for each in folders)
+            if reason is Reason.CHOSEN and has_own:
+                return matching(folders, default)[0].archive
+    return None
 
 
 def _kinship(archive: StoredArchive, found: Candidates, local: Candidate | None) -> Kinship:

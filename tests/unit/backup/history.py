@@ -73,8 +73,10 @@ class History:
             said, AppliedPosition(index, self.revision), has_leader=True, disk_key=""
         )
 
-    def name_history(self, history_id: int, origin: HistoryOrigin = HistoryOrigin.UPGRADED) -> None:
-        state = HistoryState(raft.History(history_id, origin))
+    def name_history(
+        self, history_id: int, origin: HistoryOrigin = HistoryOrigin.UPGRADED, **facts: int
+    ) -> None:
+        state = HistoryState(raft.History(history_id, origin, **facts))
         write_history_state(
             OSFileSystem(), str(self.paths.wal_dir), self.storage.log_identity.id, state
         )

@@ -13,13 +13,17 @@ from tests.unit.backup.archives import archive_of
 from tests.unit.backup.history import CLUSTER
 from tests.unit.backup.members import FIRST, LATER, Copy, keys_in, own_keys
 from tests.unit.commands.backup.command_line import run
+from zetcd.backup.catalog import archives_in
+from zetcd.backup.comparison import archive_ends
 from zetcd.backup.maintenance import ArchiveMaintenance
 from zetcd.backup.repository import StoredArchive
 from zetcd.core.archive.choice import TAKE_OVER_NAME, FolderReport, Reason
 from zetcd.core.archive.ranks import chosen_name
 from zetcd.core.archive.segment import DIGEST_AT_START, Timestamp
 from zetcd.errors import ExitCode
-from zetcd.messages.raft import EntryType, LogEntry
+from zetcd.messages.raft import EntryType, HistoryOrigin, LogEntry
+from zetcd.offline.candidates import Candidate, Candidates
+from zetcd.offline.plan import Kinship
 from zetcd.runtime.files.archive_hold import read_summary
 
 ORIGINAL = f"{FIRST}-{0:016x}"
@@ -118,6 +122,54 @@ def test_an_old_image_does_not_take_over(place, original, cluster):
     image = take_over(cluster(0xA, "image"))
     assert maintain(image)
     assert (image.name != original.name, report(place).reason) == (True, Reason.UNCHOSEN)
+
+
+def forced(member, parent, fork_index):
+    member.log.name_history(
+        int(member.history, 16), HistoryOrigin.FORCED, parent=parent, fork_index=fork_index
+    )
+    return member
+
+
+def end_of(member):
+    return member.seen().applied.index
+
+
+def test_a_forced_cluster_that_has_all_of_the_default_takes_over_unasked(place, original, cluster):
+    first = forced(cluster(0xB), 0xA, end_of(original)).write(b"first", 9)
+    assert not maintain(first)
+    second = forced(cluster(0xC), 0xB, end_of(first.stop())).write(b"second", 1)
+    assert not maintain(second)
+    assert keys_in(place) == own_keys(second, place)
+    original.archive()
+    assert report(place).reason is Reason.OVERTAKEN
+
+
+@pytest.mark.parametrize("doubt", ["lacks an entry", "other parent", "no default", "passed over"])
+def test_any_other_forced_cluster_asks_for_a_choice(place, original, cluster, doubt):
+    parent = 0xD if doubt == "other parent" else 0xA
+    member = forced(cluster(0xB), parent, end_of(original) - (doubt == "lacks an entry"))
+    if doubt == "no default":
+        cluster(0xC).archive().stop()
+    member.archive()
+    if doubt == "passed over":
+        run("choose", place, original.name)
+    assert maintain(member)
+
+
+@pytest.mark.parametrize("is_chosen", [False, True])
+def test_a_plan_heeds_a_folder_that_was_chosen_after_the_members_own(
+    place, original, cluster, is_chosen
+):
+    member = cluster(0xB).archive().stop()
+    member.log.name_history(0xB, HistoryOrigin.RESTORED, parent=0xA)
+    if is_chosen:
+        run("choose", place, original.name)
+    local = Candidate("1", wal_dir=str(member.log.paths.wal_dir))
+    found = Candidates(f"{CLUSTER:x}", (local,), member.history)
+    ends = archive_ends(archives_in(archive_of(place).store), found, local, pytest.fail)
+    kinship = {each.label: each.kinship for each in ends}[original.name]
+    assert kinship is (Kinship.LATER if is_chosen else Kinship.EARLIER)
 
 
 def test_an_archiver_asks_for_a_choice_until_it_is_made(place, original, cluster):
