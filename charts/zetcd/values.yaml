@@ -116,8 +116,7 @@ restore:
   revision: 0
   time: ""
   mark: ""
-  # The name of the cluster to restore, as shown by `zetcd backup list`. Set this if the archive contains more than
-  # one cluster.
+  # The folder to restore, as shown by `zetcd backup folders`. Set this if the archive has no default folder.
   cluster: ""
   # Restore a snapshot instead of an archive. Each pod waits for you to copy a zetcd or etcd snapshot file into it.
   snapshot: false

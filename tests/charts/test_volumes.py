@@ -21,9 +21,11 @@ import pytest
 from bench.systems.member import MemberProcess
 from tests.certificates import Authority
 from tests.charts.rendering import containers_of, pod_of, render
+from tests.compatibility.released import environment_of
 from tests.integration.cluster import has_ended, wait_until
 from tests.ports import free_ports
 from tests.wording import mentions
+from zetcd import __version__
 
 pytestmark = [pytest.mark.charts, pytest.mark.timeout(600)]
 
@@ -82,6 +84,8 @@ class Pods:
         (self._directory / "next.toml").rename(self._directory / f"main-{number}.toml")
         found = containers_of(self._objects)[container]
         command = [self._local(each, number) for each in (*found["command"], *found["args"])]
+        # The tests choose the release with PYTHONPATH, which an isolated Python would ignore.
+        command = ["-P" if each == "-I" else each for each in command]
         log = self._directory / f"{container}-{number}.log"
         log.write_text("")
         self._processes[number, container] = MemberProcess(
@@ -181,6 +185,16 @@ def new_pods(tmp_path):
         each.lose(*range(3))
 
 
+@pytest.fixture(params=[__version__, "0.13.0"])
+def release(request, monkeypatch):
+    """Run the pods with each release that the chart has scripts for."""
+    if request.param != __version__:
+        for name, value in environment_of(request.param).items():
+            monkeypatch.setitem(ENVIRONMENT, name, value)
+    return request.param
+
+
+@pytest.mark.usefixtures("release")
 def test_an_archive_is_restored_at_one_point_and_never_founded_beside(new_pods, tmp_path):
     backup = BACKUP | {"every": 1, "proveEvery": ""}
     live = new_pods("live", replicas=1, backup=backup)
@@ -346,6 +360,7 @@ def test_a_member_is_started_only_with_the_root_password_which_is_never_replaced
         assert client.post("kv/put", json={"key": "YQ=="}, headers=token).is_success
 
 
+@pytest.mark.usefixtures("release")
 def test_founders_that_start_early_do_not_make_the_last_one_wait(new_pods, tmp_path):
     pods = new_pods("main", backup=BACKUP | {"every": 1, "proveEvery": ""})
     for number in (0, 1):
@@ -358,6 +373,7 @@ def test_founders_that_start_early_do_not_make_the_last_one_wait(new_pods, tmp_p
     assert "no cluster to restore" in pods.log(2)
 
 
+@pytest.mark.usefixtures("release")
 def test_an_archive_that_cannot_be_read_is_not_taken_for_none(new_pods, tmp_path):
     pods, archive = new_pods("main", replicas=1, backup=BACKUP), tmp_path / "main/prod"
     # Unlike a denied access, this error also reaches root.
@@ -412,6 +428,7 @@ def test_found_beside_does_not_cover_a_later_cluster_with_the_same_id(new_pods, 
     assert found_and_lose(first) != first
 
 
+@pytest.mark.usefixtures("release")
 def test_a_restore_that_was_left_in_the_values_does_not_replace_later_data(new_pods, tmp_path):
     backup = BACKUP | {"every": 1, "proveEvery": ""}
     pods = new_pods("main", replicas=1, backup=backup)
@@ -445,6 +462,15 @@ def test_a_restore_that_was_left_in_the_values_does_not_replace_later_data(new_p
     pods.await_prepared(0)
     start(restore={"archive": "prod", "cluster": newest})
     assert serve("newer") == "new\n"
+    # The restored cluster has replaced the others, so the next disaster needs no choice.
+    start(restore={"archive": "prod"})
+    assert serve("newest") == "newer\n"
+    start(restore={"archive": "prod", "cluster": newest})
+    pods.await_log(0, "may be outdated")
+
+    (tmp_path / "main/lost").symlink_to("lost")
+    start(restore=old, backup=backup | {"to": "lost"})
+    pods.await_log(0, "set backup.to to a new place")
 
     (record := tmp_path / "main/founded/served").parent.mkdir()
     record.touch()
@@ -452,6 +478,47 @@ def test_a_restore_that_was_left_in_the_values_does_not_replace_later_data(new_p
     pods.await_log(0, "patch configmap main-founded")
     record.unlink()
     pods.await_prepared(0)
+
+
+def test_neither_a_copy_nor_an_empty_start_becomes_the_default(new_pods, tmp_path):
+    values = {"replicas": 1, "backup": BACKUP | {"every": 1, "proveEvery": ""}}
+    pods = new_pods("main", **values)
+
+    def serve_and_lose(pods, value):
+        pods.start(0, "restore")
+        pods.run(0)
+        pods.await_ready()
+        pods.type("zetcdctl", "put", "key", value)
+        pods.await_archived(value)
+        pods.lose(0)
+
+    def report():
+        command = ["zetcd", "backup", "folders", tmp_path / "main/prod", "--json"]
+        return json.loads(subprocess.check_output(command, env=ENVIRONMENT))
+
+    serve_and_lose(pods, "production")
+    (first,) = report()["folders"]
+    pods.install(foundBeside=[f"{first['cluster_id']}-{first['history_id']}"], **values)
+    serve_and_lose(pods, "empty")
+    pods.install(restore={"archive": "prod"}, **values)
+    pods.start(0, "restore")
+    assert pods.exit_code(0) == 1
+    assert first["name"] in pods.log(0)
+
+    restore = {"archive": "prod", "cluster": first["name"]}
+    copy = new_pods("copy", restore=restore, **values)
+    (tmp_path / "copy/prod").symlink_to(tmp_path / "main/prod")
+    serve_and_lose(copy, "drill")
+    assert report()["default"] == ""
+
+    pods.install(restore=restore, **values)
+    pods.start(0, "restore")
+    pods.await_log(0, "None of its folders is the default")
+    names = json.loads(re.search(r"foundBeside: (\[.*\])", pods.log(0))[1])
+    pods.lose(0)
+    pods.install(restore=restore, foundBeside=names, **values)
+    serve_and_lose(pods, "restored")
+    assert report()["reason"] == "chosen"
 
 
 def test_ephemeral_members_start_again_when_most_have_lost_their_data(new_pods):

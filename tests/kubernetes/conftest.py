@@ -19,6 +19,7 @@ from tests.kubernetes.rig.downloads import locked
 from tests.kubernetes.rig.namespace import Namespace
 from tests.kubernetes.rig.volumes import provide_volumes
 from tests.kubernetes.rig.writer import Writer
+from zetcd import __version__
 
 #: Timeout for each test. It allows for the downloads that the first test has to wait for.
 _STORY_SECONDS = 3600
@@ -97,6 +98,12 @@ def released(rig, sources_of):
 @pytest.fixture
 def previous(released):
     return released(PREVIOUS_RELEASE)
+
+
+@pytest.fixture(params=[__version__, "0.13.0"])
+def restoring_release(request, image, released):
+    """Return the version and the image of a release that can restore. 0.13.0 lacks `zetcd backup folders`."""
+    return request.param, image if request.param == __version__ else released(request.param).image
 
 
 @pytest.fixture

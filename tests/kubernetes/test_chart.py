@@ -255,7 +255,7 @@ def test_a_deleted_namespace_comes_back_twice_from_the_encrypted_archive(
         rig.kubectl("label", "pv", volume, "rig=shared")
         client.tls = main.tls()
         client.check()
-        # The archive now contains several clusters, so the next restore must specify one.
+        # A cluster id selects the default among that cluster's folders.
         restore["cluster"] = json.loads(main.zetcdctl("status", "--write-out=json"))["cluster_id"]
     native = (f"--endpoints=tcp://main.{namespace.name}.svc:2382", "--command-timeout=60s")
     keys, last = ("--cacert=members.pub", "--key=shop.key"), client.acknowledged[-1].key

@@ -116,14 +116,10 @@ class CreateJob(Action, frozen=True):
 
 
 class CreateCheck(Action, frozen=True):
-    """Start a pod that lists the clusters in the archive."""
+    """Start a pod that lists the archive's folders."""
 
     template: Template
     incarnation: str
-    #: The history to leave out; see `Served.history`.
-    own: str = ""
-    #: Also leave out the histories that began before this time in UTC.
-    since: str = ""
 
 
 class DisableBootstrap(Action, frozen=True):

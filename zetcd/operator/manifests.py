@@ -68,28 +68,40 @@ _RESTORE_ONCE: Final = (
     f"cd {paths.VOLUME_PATH} && test -e restored || "
     f'{{ rm -rf {paths.DATA_PATH} && "$@" && sync && touch restored; }}'
 )
-#: A script that lists an archive's most recently modified clusters and their modification times. It lists only as many
-#: clusters as fit in a termination message. The arguments are the termination message file, the archive location,
-#: `CreateCheck.own` and `CreateCheck.since`.
-LIST_ARCHIVE: Final = """\
+#: A wrapper script that then tells the archiver to make the new cluster's folder the archive's default.
+_TAKE_OVER: Final = f'"$@" && zetcd backup take-over --data-dir={paths.DATA_PATH}'
+#: The first release that has ``zetcd backup folders`` and ``zetcd backup take-over``.
+_RECORDS_CHOICES: Final = (0, 14)
+#: The kubelet truncates a longer termination message.
+_MESSAGE_BYTES_MAX: Final = 4096
+#: Stands in for ``zetcd backup folders`` in older images, and finds no default. Its arguments are the archive's
+#: location and the file to write.
+OLDER_FOLDERS: Final = f"""\
 import json, os, subprocess, sys
-_, result, place, own, since = sys.argv
+_, place, result = sys.argv
 if "://" not in place:
     os.makedirs(place, exist_ok=True)
 os.environ["ZETCD_BACKUP_WRITE_CHECK"] = "1"
 listed = subprocess.run(["zetcd", "backup", "list", "--json", place], stdout=subprocess.PIPE)
 if listed.returncode:
     sys.exit(listed.returncode)
-found = [
-    (max([part["last_time"] for part in each["restorable"]], default=""), each["name"])
-    for each in json.loads(listed.stdout)
-    if each["bases"] or each["restorable"] or each["damage"]
-    if not own.startswith("%x-%s" % (int(each["cluster_id"], 16), each["history_id"]))
-    if not any("" < part["first_time"] < since for part in each["restorable"])
-    if not "" < each.get("began_time", "") < since
-]
+folders = []
+for each in json.loads(listed.stdout):
+    parts = each["restorable"]
+    if each["bases"] or parts or each["damage"]:
+        starts = [each.get("began_time"), *(part["first_time"] for part in parts)]
+        folders.append(dict(
+            name=each["name"], cluster_id=each["cluster_id"], history_id=each["history_id"],
+            last_entry=0, last_revision=0, began_time=min(filter(None, starts), default=""),
+            last_time=max([part["last_time"] for part in parts], default=""),
+        ))
+folders.sort(key=lambda each: each["last_time"])
+report = dict(default="", reason="unchosen", chosen="", omitted=0, folders=folders)
+while len(json.dumps(report)) >= {_MESSAGE_BYTES_MAX}:
+    del folders[0]
+    report["omitted"] += 1
 with open(result, "w") as file:
-    json.dump({name: time for time, name in sorted(found)[-60:]}, file)
+    json.dump(report, file)
 """
 
 
@@ -237,9 +249,12 @@ def job_pod(owner: Owner, order: CreateJob) -> Json:
         f"--initial-cluster-token={order.claim.incarnation}",
         *_revision_flags(order),
     ]
-    once = ["sh", "-c", _RESTORE_ONCE, "sh"]
+    takes_over = backup and release_of(order.template.version) >= _RECORDS_CHOICES
+    replacing = ["sh", "-c", _TAKE_OVER, "sh"] if takes_over else []
+    once = ["sh", "-c", _RESTORE_ONCE, "sh", *replacing]
     if source.survivor:
         command = [
+            *replacing,
             "zetcdutl",
             "force-new-cluster",
             f"--data-dir={paths.DATA_PATH}",
@@ -283,14 +298,18 @@ def _forcing_flags(order: CreateJob) -> list[str]:
 
 
 def check_pod(owner: Owner, order: CreateCheck) -> Json:
-    """Return the manifest for the pod that lists the clusters in the archive."""
+    """Return the manifest for the pod that lists the archive's folders."""
     backup = order.template.backup
     assert backup is not None
     pod = _Pod(owner, order.template, Claim(name="", member="", incarnation=order.incarnation))
     place = pod.mounted_path(backup.to, backup.claim)
     pod.configure_backup(None, backup)
-    command = ["python3", "-I", "-c", LIST_ARCHIVE, "/dev/termination-log", place]
-    command += [order.own, order.since]
+    result = "/dev/termination-log"
+    if release_of(order.template.version) >= _RECORDS_CHOICES:
+        command = ["zetcd", "backup", "folders", place, "--json", "--write-check", "--missing-ok"]
+        command += [f"--output={result}", f"--bytes-max={_MESSAGE_BYTES_MAX}"]
+    else:
+        command = ["python3", "-I", "-c", OLDER_FOLDERS, place, result]
     job = pod.container(MAIN_CONTAINER, command, backup.credentials)
     return pod.job(owner.names.check, ARCHIVE_CHECK, job)
 

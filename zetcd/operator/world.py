@@ -9,6 +9,7 @@ from typing import Final, Literal
 
 from msgspec import Struct, field
 
+from zetcd.core.archive.choice import FolderReport
 from zetcd.health import Verdict
 from zetcd.messages.cluster import AlarmMember, Member
 from zetcd.operator.names import Names
@@ -41,7 +42,7 @@ class Served(SpecPart, frozen=True):
     time: float
     #: The time at which the archive check began, if all members have stopped since.
     check_began: float = 0
-    #: The other clusters that the check found to be archived after ``time``, oldest first, or None until it ends.
+    #: The other folders that the check found to be archived after ``time``, oldest first, or None until it ends.
     later: tuple[str, ...] | None = None
 
 
@@ -173,8 +174,8 @@ class Pod(Struct, frozen=True, kw_only=True):
     version: str = ""
     #: If the pod is a job, either the id of the restore that it runs or `ARCHIVE_CHECK`.
     restore: str = ""
-    #: Maps each cluster found by the archive check to its last modification time, if known.
-    archived: dict[str, str] | None = None
+    #: The result of the archive check, if it has succeeded.
+    archived: FolderReport | None = None
     #: Whether the pod is configured to bootstrap a cluster.
     founds: bool = False
     is_voter: bool = False

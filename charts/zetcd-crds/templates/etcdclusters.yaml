@@ -320,7 +320,7 @@ spec:
                           message: set from.archive to s3://, gs:// or az://BUCKET/FOLDER; or set from.claim, and set from.archive to a directory on that claim
                       properties:
                         archive: {description: "The URL of an archive, or its directory on from.claim.", type: string, minLength: 1, maxLength: 1024}
-                        cluster: {description: "The cluster to restore from the archive, as shown by zetcd backup list.", type: string, pattern: '^[-0-9a-f]{1,33}$'}
+                        cluster: {description: "The folder to restore from the archive, as shown by zetcd backup folders.", type: string, pattern: '^[-0-9a-f]{1,33}$'}
                         credentials: *credentials
                         identity: *identity
                         snapshot: {description: The path of an etcd or zetcd snapshot file on from.claim., type: string, minLength: 1, maxLength: 1024}
@@ -338,7 +338,7 @@ spec:
                         revision: {type: integer, format: int64, minimum: 1}
                         mark: {description: The name of a mark created with zetcd backup mark., type: string, minLength: 1, maxLength: 128}
                 foundBeside:
-                  description: Clusters in the archive that a new cluster may ignore, as shown by zetcd backup list. Unless all are listed, a new cluster can start only from the archive's newest data.
+                  description: The archive's folders that a new cluster may ignore, as shown by zetcd backup folders. Unless all are listed, a new cluster can start only from the default folder.
                   type: array
                   maxItems: 64
                   items: {type: string, pattern: '^[-0-9a-f]{1,33}$'}

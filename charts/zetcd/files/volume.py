@@ -22,17 +22,20 @@ import sys
 import threading
 import time
 from pathlib import Path
+from typing import NamedTuple
 
+from zetcd import __version__
 from zetcd.common.presence import exists, is_dir
 
 PAUSE_SECONDS = 3
 #: Number of checks that must find a majority of members without data. One check is not enough, because this state also
 #: occurs briefly during bootstrap.
 CHECKS = 10
+#: The options that name a restore point exactly.
 POINT = re.compile(
     r"--cluster [-0-9a-f]+ --to-entry \d+( --to-revision \d+)?( --bump-revision \d+)?"
 )
-NEW_CLUSTER = re.compile(r"of the new cluster ([0-9a-f]+)")
+DATA_DIR = "--data-dir=restoring"
 RECORD = Path("/etc/zetcd/founded/served")
 
 
@@ -58,19 +61,111 @@ def remove(*names):
         shutil.rmtree(path) if is_dir(path) else path.unlink(missing_ok=True)
 
 
-def lasting_name(archive):
-    """Return a stable, unique name for an archived cluster.
+class Unreadable(Exception):
+    """Raised when an archive cannot be listed."""
 
-    All clusters in a release have the same cluster id, and the names in the archive listing can change.
-    """
-    history = archive["history_id"] or archive["name"].partition("-")[2]
-    return f"{archive['cluster_id']}-{history:0>16}"
+
+class Restored(NamedTuple):
+    """The result of restoring an archive."""
+
+    #: The options with which the other members restore the same point.
+    point: str
+    folder: str
+    #: The id of the new cluster.
+    cluster_id: str
+
+
+class Commands:
+    """Runs the image's commands."""
+
+    def folders(self, url, cluster_id=""):
+        """Return an archive's folders, and the name of the default among those of a cluster id, if there is one."""
+        options = ("--missing-ok", "--write-check", f"--cluster={cluster_id}")
+        report = json_of("zetcd", "backup", "folders", url, "--json", *options)
+        return report["folders"], report["default"]
+
+    def restore(self, command):
+        result = json.loads(run([*command, "--json"], stdout=subprocess.PIPE))
+        return Restored(" ".join(result["options"]), result["folder"], result["cluster_id"])
+
+    def take_over(self):
+        """Have the archiver make the restored cluster's folder the default."""
+        run(["zetcd", "backup", "take-over"])
+
+
+class CommandsOf013:
+    """Does the same in the image of 0.13.0, which records no choice and describes a restore only in words."""
+
+    def folders(self, url, cluster_id=""):
+        try:
+            if url.startswith("/") and not exists(Path(url)):
+                return [], ""
+        except OSError as error:
+            raise Unreadable(error) from error
+        folders = []
+        for each in json_of("zetcd", "backup", "list", url, "--json", "--write-check"):
+            if ends := each["restorable"]:
+                revision = max(ends[-1]["first_revision"], ends[-1]["last_revision"])
+                folders.append(
+                    each | {"last_revision": revision, "last_entry": ends[-1]["last_entry"]}
+                )
+            elif each["bases"] or each["pieces"]:
+                folders.append(each | {"last_revision": 0, "last_entry": 0})
+        for each in folders:
+            each["name"] = f"{each['cluster_id']}-{each['name'].partition('-')[2]:0>16}"
+        # That release takes the last folder of a cluster id.
+        own = [each["name"] for each in folders if each["cluster_id"] == cluster_id]
+        return folders, own[-1] if own else ""
+
+    def restore(self, command):
+        text = ""
+        with subprocess.Popen(
+            [*command, DATA_DIR], stdout=subprocess.PIPE, stderr=subprocess.STDOUT, text=True
+        ) as process:
+            for line in process.stdout:
+                say(line.rstrip())
+                text += line
+        if process.returncode:
+            sys.exit(process.returncode)
+        point, new = POINT.search(text), re.search(r"of the new cluster ([0-9a-f]+)", text)
+        # A single member is told neither the point nor the folder.
+        folder = point[0].split()[1] if point else ""
+        return Restored(point[0] if point else "", folder, f"{new[1]:0>16}")
+
+    def take_over(self):
+        pass
+
+
+def json_of(*command):
+    done = subprocess.run(command, capture_output=True, text=True, check=False)
+    if done.returncode:
+        raise Unreadable(done.stderr.strip() or f"exit code {done.returncode}")
+    return json.loads(done.stdout)
+
+
+def run(command, stdout=None):
+    """Run a command on the directory that is being restored, and exit if it fails."""
+    done = subprocess.run([*command, DATA_DIR], stdout=stdout, check=False)
+    if done.returncode:
+        sys.exit(done.returncode)
+    return done.stdout
+
+
+def option(command, name):
+    return next((e.partition("=")[2] for e in command if e.startswith(f"--{name}=")), "")
+
+
+def lasting_name(folder):
+    """Return a folder's name in `foundBeside`. Unlike its own name, no later cluster of the release can get it."""
+    history = folder["history_id"] or folder["name"].partition("-")[2]
+    return f"{folder['cluster_id']}-{history}"
 
 
 class Volume:
     def __init__(self, pod, plan):
         self.pod, self.plan, self.members = pod, plan, plan["members"]
         self.others = [address for name, address in self.members.items() if name != pod]
+        self.commands = CommandsOf013() if __version__.startswith("0.13.") else Commands()
 
     def leave_if_served(self):
         if any(ask(each, "/readyz")[0] == 200 for each in self.others):
@@ -98,11 +193,19 @@ class Volume:
         if snapshot := self.plan["snapshot"]:
             text = f"Waiting for {snapshot}; `helm get notes` shows how to copy it."
             self.wait(lambda: not exists(Path(snapshot)) and text)
-            restore(command)
-        elif self.pod == min(self.members):
-            self.restore_first(command)
+            remove("restoring")
+            run(command)
+            is_copy = False
         else:
-            self.restore_as_the_first(command)
+            restore = (
+                self.restore_first if self.pod == min(self.members) else self.restore_as_the_first
+            )
+            restored = restore(command)
+            # A release with another name has another cluster id, and the original may still be serving.
+            is_own = restored.folder.startswith(restored.cluster_id)
+            is_copy = option(command, "from") == self.plan["archive"] and not is_own
+        if self.plan["archive"] and not is_copy:
+            self.commands.take_over()
         self.leave_if_served()
         # Rename the directory last, so that an interrupted restore is not mistaken for valid data.
         Path("restoring").rename("data")
@@ -112,72 +215,74 @@ class Volume:
 
     def earlier_clusters(self):
         """Return the reason why an empty cluster must not be bootstrapped, if there is one."""
-        url, (archives, error) = self.plan["archive"], self.served_clusters()
-        if error:
+        try:
+            folders, _ = self.served_folders()
+        except Unreadable as error:
             return f"Waiting until the archive can be checked for existing clusters: {error}"
-        names = [lasting_name(each) for each in archives]
+        names = [lasting_name(each) for each in folders]
         if set(names) <= set(self.plan["foundBeside"]):
             return ""
         return (
-            f"Waiting: this volume is empty, no member is serving, and {url} has an earlier cluster. "
+            f"Waiting: this volume is empty, no member is serving, and {self.plan['archive']} has an earlier cluster. "
             f"If all volumes are lost, set restore.archive, or foundBeside: {json.dumps(names)} to start empty. "
             "Then upgrade the release, and delete its pods."
         )
 
-    def later_data(self, command, cluster_id):
+    def later_data(self, command, restored):
         """Return the reason why a restore may be left over from before the cluster served, if there is one."""
         url, accepted = self.plan["archive"], self.plan["foundBeside"]
         outdated = "Waiting: `restore` may be outdated, because"
+        then = "Then upgrade the release, and delete its pods."
         if not url:
             return exists(RECORD) and (
                 f"{outdated} this release has served before. To restore that point anyway: kubectl -n "
                 f"""{os.environ["POD_NAMESPACE"]} patch configmap {self.plan["configMap"]} -p '{{"data":null}}'"""
             )
-        # An archive that cannot be read must not block a restore from another one.
-        own = [e for e in self.served_clusters()[0] if int(e["cluster_id"], 16) == cluster_id]
-        if not own or (newest := lasting_name(own[-1])) in accepted:
-            return ""
-        options = dict(each.partition("=")[::2] for each in command)
-        wanted = options.get("--cluster", "").lower().lstrip("0")
-        names = ("", own[-1]["cluster_id"], own[-1]["name"], newest)
-        if options["--from"] == url and wanted in [each.lstrip("0") for each in names]:
-            return ""
-        return (
-            f"{outdated} this release has archived other data in {url}. To restore those, set restore.archive to "
-            f"the value of backup.to, and restore.cluster to {own[-1]['name']}. To restore the requested point "
-            f"anyway, set foundBeside: {json.dumps([*accepted, newest])}. "
-            "Then upgrade the release, and delete its pods."
-        )
-
-    def served_clusters(self):
-        """Return the clusters in `backup.to` that have been in use, each from old to new, and any error."""
-        url = self.plan["archive"]
+        is_same_archive = option(command, "from") == url
+        if is_same_archive and not option(command, "cluster"):
+            return ""  # The restore has taken the archive's default.
         try:
-            if url.startswith("/") and not exists(Path(url)):
-                return [], ""
-        except OSError as error:
-            return [], str(error)
-        listed = subprocess.run(
-            ["zetcd", "backup", "list", url, "--json"],
-            env=os.environ | {"ZETCD_BACKUP_WRITE_CHECK": "1"},
-            capture_output=True,
-            text=True,
-            check=False,
+            folders, default = self.served_folders(restored.cluster_id)
+        except Unreadable as error:
+            return (
+                f"{outdated} {url} cannot be checked for later data: {error}\n"
+                f"If that archive is lost, set backup.to to a new place. {then}"
+            )
+        own = {
+            e["name"]: lasting_name(e) for e in folders if e["cluster_id"] == restored.cluster_id
+        }
+        # Only the default has to be accepted. If there is none, any folder may have the later data.
+        later = {default: own[default]} if default in own else own
+        wanted = (restored.folder or option(command, "cluster")).lower().lstrip("0")
+        is_latest = (
+            is_same_archive and len(later) == 1 and min(later).lstrip("0").startswith(wanted)
         )
-        if listed.returncode:
-            return [], listed.stderr.strip() or f"exit code {listed.returncode}"
-        return list(filter(self.has_served, json.loads(listed.stdout))), ""
+        if is_latest or set(later.values()) <= set(accepted):
+            return ""
+        latest = (
+            f" To restore those, set restore.archive to the value of backup.to, and restore.cluster to {min(later)}."
+            if len(later) == 1
+            else f" None of its folders is the default: {', '.join(later)}."
+        )
+        return (
+            f"{outdated} this release has archived other data in {url}.{latest} To restore the requested point "
+            f"anyway, set foundBeside: {json.dumps(sorted({*accepted, *later.values()}))}. {then}"
+        )
 
-    def has_served(self, archive):
-        """Return whether an archive belongs to a cluster that has been in use.
+    def served_folders(self, cluster_id=""):
+        """Return the folders in `backup.to` whose clusters have been in use, and the default of a cluster id.
 
-        If a founder is still waiting for this member, its archive contains only one entry per member.
+        If a founder is still waiting for this member, its folder has revision 1, and only one entry per member.
         """
-        if not archive["restorable"]:
-            return bool(archive["bases"] or archive["pieces"])
-        end = archive["restorable"][-1]
-        revision = max(end["first_revision"], end["last_revision"])
-        return revision > 1 or end["last_entry"] > len(self.members)
+        folders, default = self.commands.folders(self.plan["archive"], cluster_id)
+        count = len(self.members)
+        return [e for e in folders if e["last_revision"] != 1 or e["last_entry"] > count], default
+
+    def restore(self, point, command):
+        remove("restoring")
+        restored = self.commands.restore(at(point, command))
+        say(f"The archive has been restored into a member of the cluster {restored.cluster_id}.")
+        return restored
 
     def restore_first(self, command):
         """Choose the restore point, and serve it to the other members until they are all running.
@@ -189,10 +294,10 @@ class Volume:
         # Reuse the restore point from an interrupted attempt, because other members may already have it.
         earlier, _, point = (file.read_text() if exists(file) else "").partition("\n")
         point = point if earlier == json.dumps(command) else ""
-        reached, cluster_id = restore(at(point, command))
+        restored = self.restore(point, command)
         if not point:
-            self.wait(lambda: self.later_data(command, cluster_id))
-        point = point or reached
+            self.wait(lambda: self.later_data(command, restored))
+        point = point or restored.point
         with file.with_suffix(".new").open("w") as new:
             new.write(f"{json.dumps(command)}\n{point}")
             new.flush()
@@ -201,6 +306,7 @@ class Volume:
         offer(int(self.members[self.pod].rpartition(":")[2]), point)
         text = "Waiting for the other pods to restore the same point."
         self.wait(lambda: any(ask(each, "/livez")[0] != 200 for each in self.others) and text)
+        return restored
 
     def restore_as_the_first(self, command):
         first, points = min(self.members), []
@@ -215,7 +321,7 @@ class Volume:
             )
 
         self.wait(no_point)
-        restore(at(points[0], command))
+        return self.restore(points[0], command)
 
     def counted(self, checks):
         """Update the count of checks that found all members running but a majority without data.
@@ -273,25 +379,6 @@ def at(point, command):
     if "--bump-revision" in point:
         replaced += ("--bump-revision=",)
     return [each for each in command if not each.startswith(replaced)] + point.split()
-
-
-def restore(command):
-    """Restore into the `restoring` directory, and return the options that identify the point, and the cluster id."""
-    remove("restoring")
-    point, cluster_id = "", 0
-    with subprocess.Popen(
-        [*command, "--data-dir=restoring"],
-        stdout=subprocess.PIPE,
-        stderr=subprocess.STDOUT,
-        text=True,
-    ) as process:
-        for line in process.stdout:
-            say(line.rstrip())
-            point = found[0] if (found := POINT.search(line)) else point
-            cluster_id = int(found[1], 16) if (found := NEW_CLUSTER.search(line)) else cluster_id
-    if process.returncode:
-        sys.exit(process.returncode)
-    return point, cluster_id
 
 
 def offer(port, point):

@@ -150,9 +150,7 @@ def test_two_lost_quorums_a_deleted_resource_and_a_lost_namespace(
     new_operator(elsewhere).start()
     again = new_main(elsewhere)
     again.create(backup=BACKUP, restore={"id": "disaster"})
-    # Each recovery from quorum loss added a new cluster to the archive, and the restore request does not specify which
-    # one to use.
-    again.type(again.await_state("Stuck", "may be an outdated request")["next"])
+    # Each recovery from quorum loss has added a folder to the archive, and made it the default.
     again.await_ready()
     client.tls = again.tls()
     assert client.missing(again.endpoints) == []

@@ -13,6 +13,7 @@ from msgspec.structs import replace
 from tests.simulation.operator import store
 from tests.simulation.operator.store import Disk, History, Process
 from zetcd.config.membership_id import cluster_id_of, member_id_of
+from zetcd.core.archive.choice import FolderFacts, FolderReport, Reason
 from zetcd.health.words import timestamp
 from zetcd.messages.cluster import Member
 from zetcd.operator.names import Names
@@ -40,6 +41,8 @@ class Model:
         self.annotation = None
         #: The model restores with the releases around the last change of formats, which it needs for its upgrades.
         self.oldest_restoring = "0.3.0"
+        #: Whether restores make their folder the archive's default, as they do since 0.14.0.
+        self.records_choices = True
         self.names = Names("main", "prod", spec.tls.mode != "Disabled")
         self.nodes = {f"node{number}": Node(zone=f"zone{number % 3}") for number in range(nodes)}
         self.pods: dict[str, Pod] = {}
@@ -56,6 +59,8 @@ class Model:
         self.archived: dict[History, float] = {}
         #: Maps each archived history to the time of its first change.
         self.began: dict[History, float] = {}
+        #: The history that has taken the archive over last, and when.
+        self.choice: tuple[History | None, float] = None, 0
         #: The UIDs of pods restored by a backup tool. Nothing prevents these pods from running until they are
         #: explicitly stopped.
         self.copied_pods: set[str] = set()
@@ -152,6 +157,8 @@ class Model:
             disk.repair_seconds = max(disk.repair_seconds - seconds, 0)
             is_ready = is_ready and not disk.repair_seconds
             if is_ready and self.spec.backup and pod.uid not in self.copied_pods:
+                if disk.history.takes_over and disk.history not in self.archived:
+                    self.choice = disk.history, self.now
                 self.archived[disk.history] = self.now
                 self.began.setdefault(disk.history, self.now)
             if is_ready != pod.is_ready:
@@ -222,20 +229,36 @@ class Model:
         elif order.template.image == BAD_IMAGE:
             self.change(pod.name, obstacle="ErrImagePull: not found")
         elif pod.restore == ARCHIVE_CHECK:
-            self._run_check(pod, order)
+            self._run_check(pod)
         elif pod.restore:
             self._run_job(pod, order, self.disk_of(pod))
         else:
             self._run_member(pod, order, self.disk_of(pod))
 
-    def _run_check(self, pod: Pod, order) -> None:
-        found = {
-            self.name_in_archive(each): timestamp(int(time))
-            for each, time in self.archived.items()
-            if f"{each.cluster_id:x}-{each.id:016x}" != order.own
-            if timestamp(int(self.began.get(each, time))) >= order.since
-        }
-        self.change(pod.name, is_finished=True, exit_code=0, archived=found)
+    def default_among(self, histories) -> History | None:
+        chosen, since = self.choice
+        if len(histories) == 1:
+            return next(iter(histories))
+        others = (self.archived[each] for each in histories if each is not chosen)
+        return chosen if chosen in histories and max(others) <= since else None
+
+    def _run_check(self, pod: Pod) -> None:
+        folders = tuple(
+            FolderFacts(
+                name=self.name_in_archive(each),
+                cluster_id=f"{each.cluster_id:016x}",
+                history_id=f"{each.id:016x}",
+                last_entry=each.writes,
+                last_revision=each.writes,
+                began_time=timestamp(int(self.began.get(each, time))),
+                last_time=timestamp(int(time)),
+            )
+            for each, time in sorted(self.archived.items(), key=lambda pair: pair[1])
+        )
+        default = self.default_among(self.archived)
+        name = self.name_in_archive(default) if default else ""
+        report = FolderReport(name, Reason.CHOSEN if default else Reason.UNCHOSEN, name, 0, folders)
+        self.change(pod.name, is_finished=True, exit_code=0, archived=report)
 
     def disk_of(self, pod: Pod) -> Disk:
         return self.mounts[pod.uid]
@@ -302,6 +325,8 @@ class Model:
             code, error = self._force(disk, order.restore.id)
         else:
             code, error = self._restore(disk, order.claim, order.restore)
+        if not code:
+            disk.history.takes_over = self.records_choices
         self.change(pod.name, is_finished=True, exit_code=code, error=error)
 
     def _force(self, disk: Disk, order: str) -> tuple[int, str]:
@@ -323,9 +348,8 @@ class Model:
                 for each in self.archived
                 if named in ("", f"{each.cluster_id:x}", self.name_in_archive(each).lstrip("0"))
             ]
-            if len({each.cluster_id for each in found}) != 1:
+            if (source := self.default_among(found)) is None:
                 return 1, "name one with --cluster." if found else "there is no archive."
-            source = max(found, key=self.archived.get)
         if order.at.mark == BAD_MARK:
             return 1, "it fails."
         if disk.history is None:

@@ -128,6 +128,8 @@ class Run:
         patch = json.loads(shlex.split(text.partition(" -p ")[2])[0])
         self.say(f"> restore {json.dumps(patch[0]['value'])}")
         self.edit(restore=msgspec.convert(patch[0]["value"], Restore))
+        if patch[1:]:
+            self.edit(found_beside=tuple(patch[1]["value"]))
         # This counts as a new restore request, even if an earlier resource used the same id.
         self.watcher.spent.discard(self.model.spec.restore.id)
 
@@ -221,6 +223,7 @@ def live(run: Run, rounds: int = 8) -> int:
     run.edit(backup=run.random.choice([SPEC.backup] * 4 + [None]))
     run.edit(storage=Storage("8Gi", when_deleted=run.random.choice(["Retain"] * 3 + ["Delete"])))
     share_of_tools = run.random.choice([0, 0.3, 0.7])
+    run.model.records_choices = run.random.random() < 0.7
     for _ in range(rounds):
         for _ in range(run.random.choice([1, 2, 5, 15, 15, 40])):
             run.one_pass(run.random.choice([1, 2, 10, 30, 120]))

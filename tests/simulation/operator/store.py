@@ -42,6 +42,8 @@ class History:
     store_bytes: int = 1 << 20
     #: The id of the restore that created this history, or empty if it was bootstrapped or copied.
     order: str = ""
+    #: Whether its archiver is to record that it has replaced the others.
+    takes_over: bool = False
     #: The history that this one was forced from.
     forced_from: History | None = None
     #: Whether this history started from the latest surviving data, or started empty because no data survived.

@@ -6,9 +6,12 @@ from pathlib import Path
 
 import pytest
 
+from tests.compatibility.record import RELEASES
+from tests.compatibility.released import environment_of, is_in_history
 from tests.unit.backup.archives import days_of, in_folder
 from tests.unit.backup.history import CLUSTER
 from tests.unit.operator.sample_objects import OWNER, as_the_kubelet_runs_it, stored
+from zetcd import __version__
 from zetcd.backup.repository import ArchiveKeys
 from zetcd.core.archive.manifests import HistoryRecord
 from zetcd.operator import manifests
@@ -19,11 +22,9 @@ from zetcd.operator.spec import Backup, Template
 pytestmark = pytest.mark.slow
 
 
-def checked(tmp_path, backup, own="", since=""):
+def checked(tmp_path, backup, release):
     """Run the pod's command, and return the termination status as the operator would see it."""
-    pod = manifests.check_pod(
-        OWNER, CreateCheck(Template("0.3.0", 1, backup=backup), "z1", own, since)
-    )
+    pod = manifests.check_pod(OWNER, CreateCheck(Template(release, 1, backup=backup), "z1"))
     (container,), message = pod["spec"]["containers"], tmp_path / "message"
     message.write_text("")
     command = [
@@ -31,26 +32,30 @@ def checked(tmp_path, backup, own="", since=""):
         for each in as_the_kubelet_runs_it(container)
     ]
     variables = {"PATH": f"{Path(sys.executable).parent}:/usr/bin:/bin", "POD_NAMESPACE": "prod"}
+    variables |= {} if release == __version__ else environment_of(release)
     run = subprocess.run(command, env=variables, capture_output=True, text=True, check=False)
     ended = {"exitCode": run.returncode, "message": message.read_text() or run.stderr}
     status = {"name": container["name"], "state": {"terminated": ended}}
     return facts.pod_of(stored(pod, containerStatuses=[status]))
 
 
+@pytest.mark.parametrize("release", [__version__, "0.13.0"])
 def test_it_tells_an_empty_archive_from_a_full_one_and_from_one_that_cannot_be_read(
-    history, tmp_path
+    history, tmp_path, release
 ):
+    if release != __version__ and not is_in_history(RELEASES[release]):
+        pytest.skip("needs the git history")
     backup = Backup("archive", claim="files")
-    assert checked(tmp_path, backup).archived == {}
-    days_of(history, in_folder(tmp_path, ArchiveKeys()), 2)
-    assert checked(tmp_path, backup).archived == {f"{CLUSTER:016x}": "1970-01-06T12:00:00Z"}
-    assert checked(tmp_path, backup, f"{CLUSTER:x}-0123456789abcdef").archived == {}
-    assert checked(tmp_path, backup, f"{CLUSTER + 1:x}-0123456789abcdef").archived
-    assert checked(tmp_path, backup, since="1970-01-01T00:00:00Z").archived
-    assert checked(tmp_path, backup, since="1970-01-06T11:00:00Z").archived == {}
-    in_folder(tmp_path, ArchiveKeys()).records.claim(HistoryRecord("0123456789abcdef", 1_000))
-    assert checked(tmp_path, backup, since="1970-01-01T00:00:01Z").archived
-    assert checked(tmp_path, backup, since="1970-01-01T00:00:02Z").archived == {}
-    failed = checked(tmp_path, Backup("nonsense://archive"))
-    assert (failed.is_finished, failed.archived) == (True, None)
-    assert "nonsense://archive" in failed.error
+    assert checked(tmp_path, backup, release).archived.folders == ()
+    archive = in_folder(tmp_path, ArchiveKeys())
+    days_of(history, archive, 2)
+    archive.records.claim(HistoryRecord("0123456789abcdef", 1_000))
+    (found,) = checked(tmp_path, backup, release).archived.folders
+    assert found.name.startswith(found.cluster_id)
+    assert (found.cluster_id, found.history_id) == (f"{CLUSTER:016x}", "0123456789abcdef")
+    assert (found.began_time, found.last_time) == ("1970-01-01T00:00:01Z", "1970-01-06T12:00:00Z")
+    (tmp_path / "loop").symlink_to("loop")
+    for unreadable in (Backup("nonsense://archive"), Backup("loop", claim="files")):
+        failed = checked(tmp_path, unreadable, release)
+        assert (failed.is_finished, failed.archived) == (True, None)
+        assert unreadable.to in failed.error

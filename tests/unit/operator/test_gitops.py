@@ -7,6 +7,7 @@ from tests.simulation.operator import faults, gitops
 from tests.simulation.operator.gitops import Manifest
 from tests.simulation.operator.model import BAD_IMAGE
 from tests.simulation.operator.run import SPEC, Run, check_reached
+from tests.simulation.operator.store import History
 from tests.unit.operator.runs import DAY, actions_until, actions_within, lose_quorum, ready
 from tests.wording import mentions
 from zetcd.operator import actions as a
@@ -213,16 +214,42 @@ def test_no_cluster_is_founded_beside_an_archive_unless_the_spec_names_its_clust
     assert f"cluster: {run.model.name_in_archive(run.model.served)} until" in held(run)
 
 
-@pytest.mark.parametrize("order", [Restore("disaster"), Restore("oops", at=Point(revision=2))])
-def test_an_order_for_the_only_cluster_of_the_archive_runs_but_not_again_after_the_next_disaster(
-    run, order
-):
+def test_an_order_for_a_point_runs_but_not_again_after_the_next_disaster(run):
     gitops.lose_namespace(run)
-    newest = restored(run, order)
+    newest = restored(run, Restore("oops", at=Point(revision=2)))
     gitops.lose_namespace(run)
-    assert held(run).startswith(f"restore {order.id} may be an outdated request")
-    take(run, "restore the most recent")
+    assert held(run).startswith("restore oops may be an outdated request")
+    take(run, "restore the latest state")
     assert run.model.spec.restore.source.cluster == run.model.name_in_archive(newest)
+
+
+def test_an_order_for_the_latest_state_needs_no_person_after_the_next_disaster(run):
+    gitops.lose_namespace(run)
+    restored(run, Restore("disaster"))
+    run.passes(10)
+    before = run.model.served
+    gitops.lose_namespace(run)
+    run.settle()
+    assert run.model.write().writes > before.writes
+
+
+def test_an_order_for_a_replaced_folder_does_not_run_again(run):
+    gitops.lose_namespace(run)
+    restored(run, Restore("disaster", Source(cluster=run.model.name_in_archive(run.model.served))))
+    gitops.lose_namespace(run)
+    assert held(run).startswith("restore disaster may be an outdated request")
+
+
+@pytest.mark.parametrize("is_named", [False, True])
+def test_the_folder_that_changed_last_is_no_default(run, is_named):
+    production, drill = run.model.served, History(999, 999, {})
+    gitops.lose_namespace(run)
+    run.model.archived[drill] = run.model.now + 60
+    source = Source(cluster=run.model.name_in_archive(drill) if is_named else "")
+    run.edit(restore=Restore("disaster", source))
+    assert "No folder is the default" in held(run)
+    take(run, f"restore {run.model.name_in_archive(production)}")
+    assert run.model.served.writes > production.writes
 
 
 def test_an_order_for_a_mark_does_not_run_again_on_its_own_result(run):

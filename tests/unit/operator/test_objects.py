@@ -191,6 +191,32 @@ def test_a_survivor_keeps_old_leases_only_on_request(version, accepts, has_flag)
     assert ("--accept-old-leases" in as_the_kubelet_runs_it(job)) == has_flag
 
 
+@pytest.mark.parametrize(
+    "source", [Source(archive="s3://a"), Source(snapshot="a.db"), Source(survivor="main-0")]
+)
+@pytest.mark.parametrize(
+    ("version", "backup", "takes_over"),
+    [
+        ("0.14.0", Backup("s3://b"), True),
+        ("0.14.0", None, False),
+        ("0.13.0", Backup("s3://b"), False),
+    ],
+)
+def test_a_restore_job_takes_the_archive_over_if_its_image_can(
+    tmp_path, source, version, backup, takes_over
+):
+    template = replace(TEMPLATE, version=version, backup=backup)
+    pod = manifests.job_pod(OWNER, CreateJob(CLAIM, template, Restore("a", source)))
+    words = as_the_kubelet_runs_it(pod["spec"]["containers"][0])
+    command = [each.replace(VOLUME_PATH, str(tmp_path)) for each in words]
+    for program in ("zetcd", "zetcdutl", "sync"):
+        (tmp_path / program).write_text('#!/bin/sh\necho "$2"')
+        (tmp_path / program).chmod(0o755)
+    variables = {"PATH": f"{tmp_path}:/usr/bin:/bin", "POD_NAMESPACE": "prod"}
+    said = subprocess.check_output(command, env=variables, text=True).split()
+    assert said[1:] == (["take-over"] if takes_over else [])
+
+
 def test_a_restore_job_passes_text_as_text_starts_over_and_never_repeats_what_it_finished(tmp_path):
     order = Restore("a", Source(archive="s3://bucket"), Point(mark=HOSTILE))
     (job,) = manifests.job_pod(OWNER, CreateJob(CLAIM, TEMPLATE, order))["spec"]["containers"]

@@ -13,6 +13,7 @@ from typing import Final
 
 import msgspec
 
+from zetcd.core.archive.choice import FolderReport
 from zetcd.messages.request_text import printable
 from zetcd.operator.manifests import CLAIM_MARKS, MAIN_CONTAINER
 from zetcd.operator.names import ROLE_LABEL, key_of
@@ -128,11 +129,11 @@ def pod_of(source: Json) -> Pod:
     )
 
 
-def _parse_archive_check(ended: Json) -> dict[str, str] | None:
+def _parse_archive_check(ended: Json) -> FolderReport | None:
     """Parse the termination message of the pod that checked the archive."""
     with suppress(msgspec.DecodeError):
         if ended.get("exitCode") == 0:
-            return msgspec.json.decode(ended.get("message", ""), type=dict[str, str])
+            return msgspec.json.decode(ended.get("message", ""), type=FolderReport)
     return None
 
 

@@ -4,6 +4,8 @@ from __future__ import annotations
 
 import json
 import shlex
+from collections.abc import Sequence
+from typing import Final
 
 from zetcd.common.durations import parse_duration
 from zetcd.health.words import timestamp
@@ -13,6 +15,9 @@ from zetcd.operator.names import path_in_pod
 from zetcd.operator.rules.diagnosis import needs_intervention
 from zetcd.operator.spec import Backup
 from zetcd.operator.world import Node, Pod
+
+#: The number of folders that get a command of their own in a message.
+_COMMANDS_MAX: Final = 3
 
 
 def diagnose_member(cluster: Cluster, replica: Replica) -> Step | None:
@@ -57,15 +62,27 @@ def list_command(cluster: Cluster, backup: Backup, member: str) -> str:
     return cluster.names.kubectl(f"exec {member} -c backup -- zetcd backup list {place}")
 
 
-def restore_command(cluster: Cluster, source: dict[str, str]) -> str:
+def restore_command(
+    cluster: Cluster, source: dict[str, str], found_beside: Sequence[str] = ()
+) -> str:
     """Return a kubectl command that requests a restore, using a restore id that has not been used before."""
     used = {*cluster.record.restores, cluster.spec.restore.id if cluster.spec.restore else ""}
     used.update(each for claim in cluster.world.claims for each in claim.restore_ids)
     ids = (f"restore-{number}" for number in range(1, len(used) + 2))
     order = {"id": next(each for each in ids if each not in used), "from": source}
-    patch = json.dumps(
-        [{"op": "add", "path": "/spec/restore", "value": order}], separators=(",", ":")
-    )
+    fields = {"restore": order, "foundBeside": found_beside}
+    changes = [{"op": "add", "path": f"/spec/{k}", "value": v} for k, v in fields.items() if v]
+    patch = json.dumps(changes, separators=(",", ":"))
     return cluster.names.kubectl(
         f"patch zetcd {cluster.world.name} --type json -p {shlex.quote(patch)}"
+    )
+
+
+def folder_commands(
+    cluster: Cluster, names: Sequence[str], found_beside: Sequence[str] = ()
+) -> str:
+    """Return the commands that restore the last few of the given folders, each as a sentence."""
+    return "".join(
+        f" To restore {each}: {restore_command(cluster, {'cluster': each}, found_beside)}"
+        for each in reversed(names[-_COMMANDS_MAX:])
     )

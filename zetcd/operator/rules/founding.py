@@ -3,11 +3,13 @@
 from __future__ import annotations
 
 import json
+from collections.abc import Iterable
 
 from zetcd.config.membership_id import cluster_id_of
+from zetcd.core.archive.choice import FolderFacts, FolderReport
 from zetcd.operator.actions import CreateCheck, DeletePod, State, Step, step
 from zetcd.operator.cluster import Cluster
-from zetcd.operator.rules.advice import restore_command, unreachable_advice
+from zetcd.operator.rules.advice import folder_commands, restore_command, unreachable_advice
 from zetcd.operator.rules.volumes import usable_volumes
 from zetcd.operator.spec import Backup, Point, Restore
 from zetcd.operator.world import Claim, Pod
@@ -80,12 +82,20 @@ def check_archive(cluster: Cluster) -> Step | None:
         text = f"the cluster will not be bootstrapped until the archive {backup.to} can be read: {pod.error}"
         is_due = cluster.is_stable_for(pod, cluster.waits.settle)
         return _delete(pod) if is_due else step(State.STUCK, text)
-    seeds = _seeds(cluster)
-    found = {name: time for name, time in pod.archived.items() if not name.startswith(seeds)}
-    if found.keys() <= set(cluster.spec.found_beside) or _is_newest(order, backup, found):
+    report, seeds = pod.archived, _seeds(cluster)
+    found = [each for each in report.folders if each.cluster_id not in seeds]
+    if all(is_among(each, report, cluster.spec.found_beside) for each in found):
+        return None
+    if order and _is_current(order, backup, report, found):
         return None
     is_due = cluster.is_stable_for(pod, cluster.waits.patience)
-    return _delete(pod) if is_due else step(State.STUCK, _choices(cluster, backup, found))
+    return _delete(pod) if is_due else step(State.STUCK, _choices(cluster, backup, report, found))
+
+
+def is_among(folder: FolderFacts, report: FolderReport, names: Iterable[str]) -> bool:
+    """Return whether one of ``names`` is a folder's name, or the id of a cluster that has only this folder."""
+    is_alone = [each.cluster_id for each in report.folders].count(folder.cluster_id) == 1
+    return any(each == folder.name or (is_alone and each == folder.cluster_id) for each in names)
 
 
 def _delete(pod: Pod) -> Step:
@@ -114,40 +124,45 @@ def _seeds(cluster: Cluster) -> tuple[str, ...]:
     return tuple(f"{cluster_id_of([each]):016x}" for each in ids)
 
 
-def _changed_last(found: dict[str, str]) -> str:
-    """Return the most recently changed cluster, or an empty string if the timestamps are inconclusive."""
-    *others, last = sorted(found, key=found.__getitem__)
-    return last if all("" < found[each] < found[last] for each in others) else ""
+def _default_of(report: FolderReport, found: list[FolderFacts]) -> FolderFacts | None:
+    """Return the archive's default folder, as if the abandoned seeds had left none."""
+    return next((each for each in found if each.name == report.default or len(found) == 1), None)
 
 
-def _is_newest(order: Restore | None, backup: Backup, found: dict[str, str]) -> bool:
-    """Return whether a restore is known to target the latest archived data and therefore cannot be stale.
+def _is_current(
+    order: Restore, backup: Backup, report: FolderReport, found: list[FolderFacts]
+) -> bool:
+    """Return whether a restore is known to target the archive's default folder and therefore cannot be stale.
 
-    Even if the archive contains only one cluster, an earlier run of this restore may have created that cluster, and the
-    original may since have been removed. Such a cluster cannot be restored to a time or revision from before that run.
+    Even if the archive contains only one folder, an earlier run of this restore may have begun that folder, and the
+    original may since have been removed. Such a folder cannot be restored to a time or revision from before that run.
     However, it might have a mark with the same name as the requested mark.
     """
-    if order is None or order.source.snapshot:
+    source, default = order.source, _default_of(report, found)
+    if default is None or source.snapshot:
         return False
-    source = order.source
     if source.archive and (source.archive, source.claim) != (backup.to, backup.claim):
         return False
-    is_last = bool(source.cluster) and source.cluster == _changed_last(found)
-    is_only = len(found) == 1 and bool(source.cluster or not order.at.mark)
-    return is_only or (is_last and order.at == Point())
+    if len(found) == 1:
+        return bool(source.cluster or not order.at.mark)
+    return source.cluster in ("", default.name, default.cluster_id) and order.at == Point()
 
 
-def _choices(cluster: Cluster, backup: Backup, found: dict[str, str]) -> str:
-    order, last = cluster.restore, _changed_last(found)
-    names = sorted(found, key=found.__getitem__, reverse=True)
-    listed = ", ".join(f"{each} until {found[each] or 'an unknown time'}" for each in names)
+def _choices(
+    cluster: Cluster, backup: Backup, report: FolderReport, found: list[FolderFacts]
+) -> str:
+    order, names = cluster.restore, [each.name for each in found]
+    listed = ", ".join(f"{e.name} until {e.last_time or 'an unknown time'}" for e in found[::-1])
     text = f"the archive {backup.to} contains data from an earlier cluster: {listed}."
     if order is not None:
         text = f"restore {order.id} may be an outdated request, and {text}"
-    if last:
+    if default := _default_of(report, found):
         text += (
-            f" To restore the most recent cluster: {restore_command(cluster, {'cluster': last})}"
+            f" To restore the latest state: {restore_command(cluster, {'cluster': default.name})}"
         )
+    else:
+        text += " No folder is the default, and the latest may be a drill's or a copy's."
+        text += folder_commands(cluster, names, found_beside=names)
     # If a restore was requested, do not suggest changing backup.to, because the restore would then read from the new
     # archive by default.
     way = (

@@ -12,10 +12,12 @@ import shlex
 
 from msgspec.structs import replace
 
+from zetcd.core.archive.choice import FolderReport
 from zetcd.health.words import timestamp
 from zetcd.operator.actions import CreateCheck, DeletePod, State, Step, step
 from zetcd.operator.cluster import Cluster, Replica
-from zetcd.operator.rules.advice import restore_command
+from zetcd.operator.rules.advice import folder_commands, restore_command
+from zetcd.operator.rules.founding import is_among
 from zetcd.operator.rules.pods import start_pods, stop_all
 from zetcd.operator.rules.restore import restore
 from zetcd.operator.rules.volumes import usable_volumes
@@ -69,11 +71,7 @@ def run_check(cluster: Cluster) -> Step | None:
     if served is None or not _is_checking(cluster, served, cluster.waits.patience):
         return None if pod is None else step(State.UPDATING, "", DeletePod(pod))
     if pod is None:
-        incarnation = cluster.record.incarnation
-        # Only kept volumes let an older history return. Without them, it is another cluster's that shares the archive.
-        has_kept = any(each.incarnation != incarnation for each in cluster.world.claims)
-        since = "" if has_kept else timestamp(int(served.time))
-        create = CreateCheck(cluster.template, incarnation, served.history, since)
+        create = CreateCheck(cluster.template, cluster.record.incarnation)
         return step(State.UPDATING, "", create)
     return None
 
@@ -117,9 +115,23 @@ def _updated(cluster: Cluster, served: Served | None) -> Served | None:
     pod = cluster.check
     if pod is None or pod.is_terminating or not pod.is_finished:
         return served
-    found, since = pod.archived or {}, timestamp(int(served.time))
-    later = sorted((name for name in found if found[name] > since), key=found.__getitem__)
-    return replace(served, later=tuple(later))
+    return replace(
+        served, later=_changed_since(cluster, served, pod.archived) if pod.archived else ()
+    )
+
+
+def _changed_since(cluster: Cluster, served: Served, report: FolderReport) -> tuple[str, ...]:
+    """Return the other folders that changed after the volumes served. This only holds the members, and chooses none."""
+    since, incarnation = timestamp(int(served.time)), cluster.record.incarnation
+    # Only kept volumes let an older history return. Without them, it is another cluster's that shares the archive.
+    has_kept = any(each.incarnation != incarnation for each in cluster.world.claims)
+    return tuple(
+        each.name
+        for each in report.folders
+        if each.last_time > since and (has_kept or not "" < each.began_time < since)
+        if not served.history.startswith(f"{int(each.cluster_id, 16):x}-{each.history_id}")
+        if not is_among(each, report, cluster.spec.found_beside)
+    )
 
 
 def _has_run_since(replica: Replica, time: float) -> bool:
@@ -149,6 +161,6 @@ def _choices(cluster: Cluster, served: Served, later: list[str]) -> str:
     )
     return (
         f"the volumes may be outdated, because the archive has a later history: {', '.join(later)} changed after "
-        f"{timestamp(int(served.time))}. To restore it: {restore_command(cluster, {'cluster': later[-1]})}"
+        f"{timestamp(int(served.time))}.{folder_commands(cluster, later)}"
         f" To continue with the volumes: {keep}"
     )

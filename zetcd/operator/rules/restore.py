@@ -199,7 +199,8 @@ def _job_status(cluster: Cluster, job: Pod) -> Step:
             text = "To restore other data, change spec.restore and give it a new id"
         text += f".{_earlier_histories(cluster)} To retry the same restore: {again}"
         return notice(
-            State.STUCK, f"restore {job.restore} failed: {_flags_to_fields(job.error)}. {text}"
+            State.STUCK,
+            f"restore {job.restore} failed: {_in_terms_of_the_spec(cluster, job)}. {text}",
         )
     if advice := unreachable_advice(cluster, [job]):
         return notice(State.STUCK, advice)
@@ -246,13 +247,13 @@ def _earlier_histories(cluster: Cluster) -> str:
     )
 
 
-def _flags_to_fields(error: str) -> str:
-    """Replace the command-line flags in a job's error message with the matching ``spec.restore`` fields."""
-    # The fields take the place of a command that the error offers.
-    error = error.partition(" | zetcd backup restore")[0]
+def _in_terms_of_the_spec(cluster: Cluster, job: Pod) -> str:
+    """Return a job's error, with the fields of ``spec.restore`` in place of its flags and commands."""
+    error, commands, _ = job.error.partition(" | zetcd backup restore")
     for flag, field in _FIELDS.items():
         error = error.replace(flag, field)
-    return error.rstrip(".")
+    more = f" (see {cluster.names.kubectl(f'logs {job.name}')})" if commands else ""
+    return error.rstrip(".:") + more
 
 
 def _choose_survivor(cluster: Cluster, order: Restore) -> Step:
