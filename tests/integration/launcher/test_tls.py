@@ -12,7 +12,7 @@ import urllib.error
 import urllib.request
 from collections.abc import Iterator
 from dataclasses import dataclass
-from http.client import HTTPSConnection
+from http.client import HTTPSConnection, IncompleteRead
 from pathlib import Path
 
 import grpc
@@ -277,6 +277,24 @@ def test_removing_an_authority_closes_only_its_connections(tmp_path: Path) -> No
             shutil.copy(new.file, file)
             wait_until(lambda: not is_served(stolen), "the open connection is closed")
             assert is_served(kept)
+
+
+def test_replacing_the_only_authority_ends_its_watches(tmp_path: Path) -> None:
+    old, new, file = Authority(tmp_path, "old"), Authority(tmp_path, "new"), tmp_path / "trusted"
+    server, stolen = new.issue("server", addresses=("127.0.0.1",)), old.issue("stolen")
+    (arguments,), (url,) = cluster_arguments("https", size=1)
+    arguments += [f"--cert-file={server.certificate}", f"--key-file={server.key}"]
+    shutil.copy(old.file, file)
+    context = client_context(new.file)
+    context.load_cert_chain(stolen.certificate, stolen.key)
+    request = b'{"create_request": {"key": "YQ=="}}'
+    with Member(tmp_path / "member", [*arguments, f"--trusted-ca-file={file}"]) as member:
+        member.wait_for(READY)
+        with urllib.request.urlopen(f"{url}/v3/watch", request, 60, context=context) as watch:
+            assert b'"created"' in watch.readline()
+            shutil.copy(new.file, file)
+            with pytest.raises((IncompleteRead, ConnectionError)):
+                watch.read()
 
 
 def test_revoking_a_certificate_closes_its_open_connections(secured: Secured) -> None:

@@ -1,7 +1,7 @@
 """Decides which authorities have been removed from ``trusted-ca-file``, so that their open connections are closed.
 
-Only a file that keeps another of its authorities counts, as at the end of a rotation. If all of them are replaced at
-once, which is usually an accident, the open connections are what keeps the cluster working. The verdict reports that.
+That also holds if all of them are replaced at once, as after a theft. A file that cannot be loaded, such as an empty
+one, never gets here, because the listener keeps its old certificates.
 """
 
 from __future__ import annotations
@@ -26,8 +26,7 @@ class Authorities(NamedTuple):
 
     def after(self, earlier: Authorities) -> Authorities:
         """Return what holds if this reading of the file follows ``earlier``."""
-        dropped = earlier.trusted if earlier.trusted & self.trusted else frozenset()
-        removed = (earlier.removed | dropped) - self.trusted
+        removed = (earlier.removed | earlier.trusted) - self.trusted
         return Authorities({**earlier.keys, **self.keys}, self.trusted, removed)
 
     def has_removed(self, connection: ssl.SSLObject) -> bool:
