@@ -40,7 +40,11 @@ def trust_system_authorities(context: ssl.SSLContext) -> None:
 
 
 def client_context() -> ssl.SSLContext:
-    """Return a context for gRPC that follows Go's verification rules, and has no certificates yet."""
+    """Return a context for gRPC that has no certificates yet.
+
+    It refuses some rare certificates that Go accepts. The fast path leaves those to the client, which adds the rules
+    of `zetcd.common.go_tls`.
+    """
     context = ssl.SSLContext(ssl.PROTOCOL_TLS_CLIENT)
     context.set_alpn_protocols(["h2"])
     accept_chains_like_go(context)

@@ -22,6 +22,7 @@ from zetcd.client.forks import OwnerProcess
 from zetcd.client.ports import advice
 from zetcd.client.web import WebAddress
 from zetcd.common.client_tls import why_unverified
+lazy from zetcd.common.go_tls import check_servers
 
 _READ_BYTES: Final = 256 * 1024
 #: The maximum number of bytes to buffer while the client is not reading. Above this limit, backpressure is applied to
@@ -195,6 +196,7 @@ class Relay:
                 if is_gevent and issubclass(ssl.SSLContext, type(self._tls)):
                     # If gevent has patched since the context was made, only its subclass can wrap a socket.
                     self._tls.__class__ = ssl.SSLContext
+                    check_servers(self._tls)
                 self._server = secure = self._tls.wrap_socket(
                     plain, server_hostname=self._server_name, do_handshake_on_connect=False
                 )

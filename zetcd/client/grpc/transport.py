@@ -20,6 +20,7 @@ from zetcd.client.web import TlsOptions, parse_web_address, socket_path_of
 from zetcd.common.client_tls import client_context, trust_system_authorities
 from zetcd.errors import InvalidArgument
 from zetcd.messages.client import FrameType, pack_frame
+lazy from zetcd.common.go_tls import accept_like_go, check_servers, trust_authorities
 
 _READ_BYTES: Final = 1024 * 1024
 _TLS_FILES: Final = KeyFiles[ssl.SSLContext]()
@@ -192,11 +193,13 @@ def tls_context(options: TlsOptions) -> ssl.SSLContext:
         InvalidArgument: a certificate or key file is unreadable or invalid.
     """
     context = client_context()
+    accept_like_go(context)
+    check_servers(context)
     if options.skips_verification:
         context.check_hostname = False
         context.verify_mode = ssl.CERT_NONE
     elif options.ca_file:
-        _load("cacert", options.ca_file, lambda: context.load_verify_locations(options.ca_file))
+        _load("cacert", options.ca_file, lambda: trust_authorities(context, options.ca_file))
     else:
         trust_system_authorities(context)
     if options.cert_file or options.key_file:

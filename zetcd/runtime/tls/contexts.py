@@ -13,7 +13,6 @@ Invariants
 
 from __future__ import annotations
 
-import _ssl
 import ipaddress
 import ssl
 from collections.abc import Iterable
@@ -22,20 +21,13 @@ from pathlib import Path
 from typing import Final, NoReturn, cast
 
 from zetcd.common.client_tls import trust_system_authorities
+from zetcd.common.go_tls import accept_like_go, key_usage_refusal, trust_authorities
 from zetcd.config import Config, TransportSecurity
 from zetcd.config.cipher_suites import openssl_ciphers
 from zetcd.config.rules import format_value
 from zetcd.errors import ConfigError, Problem
 from zetcd.runtime.processes.shortage import is_shortage, log_shortage
 from zetcd.runtime.tls.handshakes import Handshake, failure_of
-from zetcd.runtime.tls.openssl import (
-    ANY_USAGE,
-    CLIENT_USAGE,
-    SERVER_USAGE,
-    allow_any_usage,
-    choose_issuers_by_signature,
-    key_usages,
-)
 from zetcd.runtime.tls.removed_authorities import Authorities, read_authorities
 from zetcd.runtime.tls.revocation_lists import Revocations, read_revocations
 from zetcd.runtime.tls.unusable_files import UnusableFile, file_errors
@@ -199,28 +191,14 @@ def client_side(
 
 def _trust(context: ssl.SSLContext, security: TransportSecurity) -> None:
     with file_errors(security, "trusted_ca_file"):
-        context.load_verify_locations(security.trusted_ca_file)
-        subjects = [each["subject"] for each in context.get_ca_certs()]
-    if len(set(subjects)) < len(subjects):
-        choose_issuers_by_signature(context)
+        trust_authorities(context, security.trusted_ca_file)
 
 
 def _set_up(context: ssl.SSLContext, config: Config) -> None:
-    # As in Go, an intermediate CA may be the trust anchor, and key identifiers are optional.
-    context.verify_flags |= ssl.VerifyFlags.VERIFY_X509_PARTIAL_CHAIN
-    context.verify_flags &= ~ssl.VerifyFlags.VERIFY_X509_STRICT
-    allow_any_usage()
+    accept_like_go(context, openssl_ciphers(config.cipher_suites))
     context.minimum_version = _VERSIONS[config.tls_min_version]
     if config.tls_max_version:
         context.maximum_version = _VERSIONS[config.tls_max_version]
-    ciphers = openssl_ciphers(config.cipher_suites)
-    if ssl.OPENSSL_VERSION_INFO >= (3,):
-        # Match Go by accepting RSA keys of 1024 bits or more while rejecting SHA-1. This requires OpenSSL 3, because
-        # older versions allow SHA-1 at this security level.
-        ciphers = ciphers or ":".join(each["name"] for each in context.get_ciphers())
-        ciphers += ":@SECLEVEL=1"
-    if ciphers:
-        context.set_ciphers(ciphers)
 
 
 def _no_password() -> NoReturn:
@@ -376,17 +354,3 @@ def presented_serials(connection: ssl.SSLObject) -> frozenset[int]:
     """
     chain = connection._sslobj.get_unverified_chain() or ()  # type: ignore[attr-defined]
     return frozenset(int(each.get_info()["serialNumber"], 16) for each in chain)
-
-
-def key_usage_refusal(connection: ssl.SSLObject) -> str:
-    """Check that the verified chain's extended key usages permit the peer's role (client or server).
-
-    Return an error message if the check fails, or an empty string if it passes.
-    """
-    chain = connection._sslobj.get_verified_chain() or ()  # type: ignore[attr-defined]
-    wanted = ANY_USAGE | (CLIENT_USAGE if connection.server_side else SERVER_USAGE)
-    if all(key_usages(each.public_bytes(_ssl.ENCODING_DER)) & wanted for each in chain):
-        return ""
-    return (
-        "tls: failed to verify certificate: x509: certificate specifies an incompatible key usage"
-    )

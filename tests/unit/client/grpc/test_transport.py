@@ -14,13 +14,15 @@ from functools import partial
 from pathlib import Path
 
 import pytest
+from cryptography.x509.oid import ExtendedKeyUsageOID
 
-from tests.certificates import Authority
+from tests.certificates import Authority, client_context, shake_hands
 from tests.ports import free_port
 from tests.unit.client.listeners import HOST, stream
 from zetcd.client import AsyncClient, Client, ClientOptions
-from zetcd.client.grpc.transport import GrpcTransport
+from zetcd.client.grpc.transport import GrpcTransport, tls_context
 from zetcd.client.web import TlsOptions
+from zetcd.config import Config, TransportSecurity
 from zetcd.errors import NotConnected, UnknownOutcome
 from zetcd.gateway.etcd.methods import etcd_methods
 from zetcd.gateway.etcd.proto import rpc_pb2 as pb
@@ -30,6 +32,7 @@ from zetcd.messages.client import FrameType, pack_frame, unpack_header
 from zetcd.messages.cluster import SnapshotReadRequest
 from zetcd.messages.codec import encode
 from zetcd.messages.kv import PutTTLRequest
+from zetcd.runtime.tls.contexts import server_side
 
 HEADER = pb.ResponseHeader(cluster_id=1, member_id=2, revision=3, raft_term=4)
 
@@ -166,6 +169,52 @@ def test_a_common_name_does_not_name_a_host(authority: Authority, addresses: tup
         pytest.raises(NotConnected, match=r"'localhost'.*subject alternative names"),
     ):
         client.put(b"k")
+
+
+def member_context(issued) -> ssl.SSLContext:
+    files = TransportSecurity(cert_file=str(issued.certificate), key_file=str(issued.key))
+    return server_side(Config(), files).context
+
+
+@pytest.mark.parametrize(
+    "oddity",
+    [{"uses": (ExtendedKeyUsageOID.ANY_EXTENDED_KEY_USAGE,)}, {"rsa_bits": 1024}, {}],
+    ids=["any usage", "a short key", "only two authorities of one name"],
+)
+def test_the_client_accepts_the_certificates_that_members_accept(oddity, tmp_path):
+    authorities = [Authority(tmp_path / each) for each in ("old", "new")]
+    trusted = tmp_path / "trusted.pem"
+    trusted.write_text("".join(each.file.read_text() for each in authorities))
+    for each in authorities:
+        issued = each.issue("both", addresses=(HOST,), **oddity)
+        tls = TlsOptions(
+            ca_file=str(trusted), cert_file=str(issued.certificate), key_file=str(issued.key)
+        )
+        with (
+            stream(EtcdLike(member_context(issued)).serve) as port,
+            Client(f"https://{HOST}:{port}", options=ClientOptions(tls=tls, timeout=30)) as client,
+        ):
+            assert client.put(b"k").header.revision == 3
+
+
+def test_a_certificate_for_clients_does_not_pass_for_a_server(authority: Authority) -> None:
+    uses = (ExtendedKeyUsageOID.CLIENT_AUTH,)
+    server = member_context(
+        authority.issue("a", hosts=("localhost",), addresses=(HOST,), uses=uses)
+    )
+    tls = TlsOptions(ca_file=str(authority.file))
+    with (
+        stream(EtcdLike(server).serve) as port,
+        Client(f"https://{HOST}:{port}", options=ClientOptions(tls=tls, timeout=30)) as client,
+        pytest.raises(NotConnected, match="certificate purpose"),
+    ):
+        client.put(b"k")
+    # The second context stands for the other connections of the program that uses the client.
+    for context in (tls_context(tls), client_context(authority.file)):
+        with pytest.raises(ssl.SSLCertVerificationError) as refusal:
+            shake_hands(server, context)
+        assert "purpose" in refusal.value.verify_message
+    assert shake_hands(server, tls_context(TlsOptions(skips_verification=True)))[1].cipher()
 
 
 def test_a_client_is_told_to_renew_its_expired_certificate(authority: Authority) -> None:

@@ -13,6 +13,7 @@ from cryptography.x509.oid import ExtensionOID
 from structlog.testing import capture_logs
 
 from tests.certificates import Authority, shake_hands
+from zetcd.common.openssl import allow_any_usage, is_handle_of
 from zetcd.config import Config, ConfigError, TransportSecurity
 from zetcd.runtime.tls.certificate_files import (
     certificate_files,
@@ -20,9 +21,11 @@ from zetcd.runtime.tls.certificate_files import (
     warn_of_weak_keys,
 )
 from zetcd.runtime.tls.contexts import check_files, client_side, server_side
-from zetcd.runtime.tls.openssl import allow_any_usage, is_handle_of
 
-needs_calls = pytest.mark.skipif(not allow_any_usage(), reason="OpenSSL is built into this Python")
+needs_calls = pytest.mark.skipif(
+    not allow_any_usage(ssl.SSLContext(ssl.PROTOCOL_TLS_CLIENT)),
+    reason="OpenSSL is built into this Python",
+)
 needs_command = pytest.mark.skipif(not shutil.which("openssl"), reason="needs the command openssl")
 
 

@@ -1,7 +1,7 @@
 """Makes OpenSSL verify certificates the way Go does, using functions that Python's `ssl` does not expose.
 
 If OpenSSL is statically linked into the interpreter, its functions cannot be called directly, and its stricter default
-rules apply.
+rules apply. Only the given context changes, because the client runs in other people's programs.
 """
 
 from __future__ import annotations
@@ -20,18 +20,12 @@ SERVER_USAGE: Final = 0x1
 CLIENT_USAGE: Final = 0x2
 ANY_USAGE: Final = 0x100
 
-#: OpenSSL's (parameter set name, trust setting) pairs for verifying clients and servers, respectively.
-_SETTINGS: Final = ((b"ssl_client", 2), (b"ssl_server", 3))
 #: X509_PURPOSE_ANY.
 _ANY_PURPOSE: Final = 7
 _CheckIssued: Final = ctypes.CFUNCTYPE(c_int, c_void_p, c_void_p, c_void_p)
 #: The return type and argument types of each function.
 _FUNCTIONS: Final = {
-    "X509_VERIFY_PARAM_new": (c_void_p, ()),
-    "X509_VERIFY_PARAM_set1_name": (c_int, (c_void_p, c_char_p)),
-    "X509_VERIFY_PARAM_set_purpose": (c_int, (c_void_p, c_int)),
-    "X509_VERIFY_PARAM_set_trust": (c_int, (c_void_p, c_int)),
-    "X509_VERIFY_PARAM_add0_table": (c_int, (c_void_p,)),
+    "SSL_CTX_set_purpose": (c_int, (c_void_p, c_int)),
     "d2i_X509": (c_void_p, (c_void_p, POINTER(c_char_p), c_long)),
     "X509_free": (None, (c_void_p,)),
     "X509_get_extended_key_usage": (c_uint32, (c_void_p,)),
@@ -64,26 +58,13 @@ def _library() -> ctypes.CDLL | None:
     return library
 
 
-@cache
-def allow_any_usage() -> bool:
-    """Disable OpenSSL's extended key usage check for this process, and return whether that succeeded.
+def allow_any_usage(context: ssl.SSLContext) -> bool:
+    """Disable OpenSSL's extended key usage check for one context, and return whether that succeeded.
 
     OpenSSL's check rejects ``anyExtendedKeyUsage``, whereas Go accepts it.
     """
-    library = _library()
-    if library is None:
-        return False
-    for name, trust in _SETTINGS:
-        setting = library.X509_VERIFY_PARAM_new()
-        is_made = (
-            library.X509_VERIFY_PARAM_set1_name(setting, name)
-            and library.X509_VERIFY_PARAM_set_purpose(setting, _ANY_PURPOSE)
-            and library.X509_VERIFY_PARAM_set_trust(setting, trust)
-            and library.X509_VERIFY_PARAM_add0_table(setting)
-        )
-        if not is_made:
-            return False
-    return True
+    library, handle = _library(), _handle_of(context)
+    return bool(library and handle and library.SSL_CTX_set_purpose(handle, _ANY_PURPOSE))
 
 
 def key_usages(der: bytes) -> int:
@@ -107,13 +88,18 @@ def choose_issuers_by_signature(context: ssl.SSLContext) -> None:
 
     By default, OpenSSL tries only one of them unless their key identifiers differ.
     """
-    library = _library()
-    if library is None or sys.implementation.name != "cpython":
-        return
+    library, handle = _library(), _handle_of(context)
+    if library and handle:
+        library.X509_STORE_set_check_issued(library.SSL_CTX_get_cert_store(handle), _check_issued())
+
+
+def _handle_of(context: ssl.SSLContext) -> int:
+    """Return the address of a context's SSL_CTX, or 0 if it is unknown."""
+    if _library() is None or sys.implementation.name != "cpython":
+        return 0
     # CPython keeps the SSL_CTX pointer in the object's first field, but does not promise to.
     handle = c_size_t.from_address(id(context) + object.__basicsize__).value
-    if is_handle_of(context, handle):
-        library.X509_STORE_set_check_issued(library.SSL_CTX_get_cert_store(handle), _CHECK_ISSUED)
+    return handle if is_handle_of(context, handle) else 0
 
 
 def is_handle_of(context: ssl.SSLContext, address: int) -> bool:
@@ -139,4 +125,7 @@ def _is_issuer(_context: int, certificate: int, issuer: int) -> bool:
     return bool(is_issuer)
 
 
-_CHECK_ISSUED: Final = _CheckIssued(_is_issuer)
+@cache
+def _check_issued() -> object:
+    """Return the callback, which must outlive every context. It needs executable memory, so it is made on demand."""
+    return _CheckIssued(_is_issuer)
