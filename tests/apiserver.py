@@ -1,6 +1,7 @@
 """A minimal fake apiserver on loopback that supports the operator's requests and Helm's `lookup`."""
 
 import json
+import ssl
 import threading
 from contextlib import contextmanager
 from copy import deepcopy
@@ -155,14 +156,22 @@ class _Handler(BaseHTTPRequestHandler):
 
 
 @contextmanager
-def serving(directory):
-    """Run a fake apiserver and write its kubeconfig to ``directory``."""
+def serving(directory, issuer=None, trusted=None):
+    """Run a fake apiserver and write its kubeconfig to ``directory``.
+
+    With an ``issuer``, it uses TLS, and the kubeconfig names the authority ``trusted``.
+    """
     with ThreadingHTTPServer(("127.0.0.1", 0), _Handler) as server:
         server.apiserver = apiserver = Apiserver(directory / "kubeconfig")
+        cluster = {"server": f"http{'s' if issuer else ''}://127.0.0.1:{server.server_port}"}
+        if issuer:
+            issued = issuer.issue("apiserver", addresses=("127.0.0.1",))
+            context = ssl.SSLContext(ssl.PROTOCOL_TLS_SERVER)
+            context.load_cert_chain(issued.certificate, issued.key)
+            server.socket = context.wrap_socket(server.socket, server_side=True)
+            cluster["certificate-authority"] = str(trusted.file)
         config = {
-            "clusters": [
-                {"name": "a", "cluster": {"server": f"http://127.0.0.1:{server.server_port}"}}
-            ],
+            "clusters": [{"name": "a", "cluster": cluster}],
             "users": [{"name": "a", "user": {"token": "test"}}],
             "contexts": [{"name": "a", "context": {"cluster": "a", "user": "a"}}],
             "current-context": "a",

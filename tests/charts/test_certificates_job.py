@@ -8,6 +8,8 @@ import sys
 import pytest
 from cryptography import x509
 
+from tests.apiserver import serving
+from tests.certificates import Authority
 from tests.charts.rendering import install, objects_of, render, template
 
 pytestmark = pytest.mark.charts
@@ -64,6 +66,15 @@ def test_authorities_are_made_once_and_helm_continues_with_them(apiserver):
         each["metadata"]["labels"] = {"app.kubernetes.io/managed-by": "Helm"}
     install(apiserver, apiserver.objects)
     assert secrets(objects_of(template(apiserver))) == first
+
+
+@pytest.mark.parametrize(("trusted", "count"), [("root", 5), ("intermediate", 5), ("stranger", 0)])
+def test_an_authority_without_a_key_usage_is_trusted_as_by_the_operator(trusted, count, tmp_path):
+    root = Authority(tmp_path, "root")
+    authority = root if trusted == "root" else Authority(tmp_path, trusted, root)
+    with serving(tmp_path, root if trusted == "stranger" else authority, authority) as apiserver:
+        assert run_job(apiserver) == (0 if count else 1)
+        assert len(secrets(apiserver.objects)) == count
 
 
 def test_secrets_of_an_earlier_rendering_are_kept_from_pruning_and_renewed_on_request(apiserver):

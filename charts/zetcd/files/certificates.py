@@ -12,15 +12,18 @@ import hashlib
 import ipaddress
 import json
 import os
+import ssl
 import sys
 from datetime import UTC, datetime, timedelta
 
+import httpx2
 import lightkube
 from cryptography import x509
 from cryptography.hazmat.primitives import hashes, serialization
 from cryptography.hazmat.primitives.asymmetric import ec
 from cryptography.x509.oid import ExtendedKeyUsageOID, NameOID
 from lightkube import KubeConfig
+from lightkube.config.client_adapter import ConnectionParams
 from lightkube.resources.apps_v1 import StatefulSet
 from lightkube.resources.core_v1 import Secret
 from lightkube.types import PatchType
@@ -93,7 +96,11 @@ class Release:
         # As with kubectl, KUBECONFIG takes precedence over the pod's service account.
         file = os.environ.get("KUBECONFIG")
         config = KubeConfig.from_file(file) if file else KubeConfig.from_service_account()
-        self.client = lightkube.Client(config, trust_env=False)
+        context = ConnectionParams(trust_env=False).httpx_params(config.get())["verify"]
+        # Many clusters have a CA without the extensions that Python 3.13 demands by default.
+        context.verify_flags &= ~ssl.VERIFY_X509_STRICT
+        transport = httpx2.HTTPTransport(verify=context)
+        self.client = lightkube.Client(config, trust_env=False, transport=transport)
 
     def find(self, kind, name):
         try:
