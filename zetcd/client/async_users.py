@@ -91,6 +91,7 @@ class AsyncUserCalls(AsyncClientBase):
 
         Raises:
             UserAlreadyExist: the name is already in use.
+            PasswordTooShort: the password is empty, or shorter than the member's ``password-length-min``.
         """
         return await self.call(
             UserAddRequest(name, password, no_password), UserAddResponse, timeout

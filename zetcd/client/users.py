@@ -91,6 +91,7 @@ class UserCalls(ClientBase):
 
         Raises:
             UserAlreadyExist: the name is already in use.
+            PasswordTooShort: the password is empty, or shorter than the member's ``password-length-min``.
         """
         return self.call(UserAddRequest(name, password, no_password), UserAddResponse, timeout)
 

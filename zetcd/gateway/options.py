@@ -62,7 +62,7 @@ class GatewayOptions:
     #: Logs authentication failures. Every failed request is passed to it.
     failures: FailureLog = field(default_factory=FailureLog)
     #: Minimum length of a new password, in characters. See `password-length-min`.
-    password_length_min: int = 0
+    password_length_min: int = 1
     #: Records unexpected exceptions from individual connections and calls.
     defects: Defects = field(default_factory=Defects)
     #: Encodes one key of a range result in the protocol's wire format. If None, results are returned as `KeyValue`s.

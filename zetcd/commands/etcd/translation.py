@@ -22,6 +22,7 @@ from zetcd.commands.etcd.settings import ALLOWED_CN, LauncherError, Settings
 from zetcd.commands.etcd.values import Value, default_of, parse_bool
 from zetcd.config import format_duration
 from zetcd.config.loading import parse_toml
+from zetcd.config.shared import is_shared
 from zetcd.config.tree import rule_of
 
 #: Flags for which 0 or a negative value selects the default.
@@ -129,13 +130,15 @@ def translate(settings: Settings, *, has_data: bool = False) -> Translation:
 
 
 def _assign(table: Table, assignment: str) -> None:
-    """Apply a ``section.key=value`` assignment to the table.
+    """Apply a ``section.key=value`` assignment to the table. A limit for which etcd has no flag needs no section.
 
     The value is parsed as TOML if possible and treated as a string otherwise. Validation happens later.
     """
     key, equals, text = (part.strip() for part in assignment.partition("="))
     section, _, inner = key.partition(".")
-    if not (equals and inner and isinstance(table.get(section, {}), dict)):
+    is_in_section = inner and isinstance(table.get(section, {}), dict)
+    is_own_limit = is_shared(key) and all(each.key != key for each in FLAGS.values())
+    if not (equals and (is_in_section or is_own_limit)):
         raise LauncherError(
             f"--{OWN_SETTINGS}: expected section.key=value (for example, gateway.streams-max=5000), got "
             f"{assignment!r}"

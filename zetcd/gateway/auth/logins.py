@@ -45,6 +45,11 @@ PASSWORD_BYTES_MAX: Final = 72
 LOGIN_SECONDS_MAX: Final = 60.0
 
 
+def _is_empty(password: str) -> bool:
+    """Return whether bcrypt takes a password for the empty one, as it does with any number of zero bytes."""
+    return not password[:PASSWORD_BYTES_MAX].strip("\0")
+
+
 def _no_host(_pending: Pending) -> str:
     return ""
 
@@ -67,7 +72,7 @@ class Logins:
         replies: Replies,
         header: Callable[[], ResponseHeader],
         *,
-        password_length_min: int = 0,
+        password_length_min: int = 1,
         host_of: Callable[[Pending], str] = _no_host,
     ) -> None:
         """Initialize with no pending requests.
@@ -76,7 +81,8 @@ class Logins:
             identity: the gateway's authenticator.
             replies: used to send responses to clients.
             header: returns a response header.
-            password_length_min: the minimum number of characters in a new password.
+            password_length_min: the minimum number of characters in a new password. Unless it is 0, nobody logs in
+                with an empty one either.
             host_of: returns the client address for a request.
         """
         self._host_of = host_of
@@ -104,7 +110,8 @@ class Logins:
         state, user = found
         if not state.is_enabled:
             raise AuthNotEnabled
-        stored = b"" if user is None or user.no_password else user.password_hash
+        is_refused = self._password_length_min > 0 and _is_empty(request.password)
+        stored = b"" if user is None or user.no_password or is_refused else user.password_hash
         timeout = min(pending.client_deadline or float("inf"), pending.started + LOGIN_SECONDS_MAX)
         pending.deadline = max(pending.deadline, timeout)
         # Truncate the name and password. The extra bytes cannot affect the result, but could fill the queue with
@@ -134,6 +141,11 @@ class Logins:
         request = cast(UserAddRequest | UserChangePasswordRequest, pending.request)
         if len(request.password.encode()) > PASSWORD_BYTES_MAX:
             raise PasswordTooLong
+        if self._password_length_min and _is_empty(request.password):
+            raise PasswordTooShort(
+                "it is empty; give one, or create a user that cannot log in with a password (--no-password, or the "
+                "option no_password). To allow empty passwords, set password-length-min = 0 on every member"
+            )
         if len(request.password) < self._password_length_min:
             raise PasswordTooShort(f"at least {self._password_length_min} characters are required")
         stored = b"" if isinstance(request, UserAddRequest) else self._stored_hash(request.name)

@@ -281,6 +281,7 @@ def test_one_flag_reaches_every_setting_of_a_section() -> None:
     assert (config.audit.file, config.audit.required) == ("/var/log/audit", True)
     assert config.supervisor.drain_seconds == 2.5
     assert config.gateway.native_processes == 0
+    assert config_of("--zetcd-set=password-length-min=0").password_length_min == 0
     in_file = read_config_file("etcd.yaml", "zetcd-set: [gateway.streams-max=7]")
     assert config_from_table(translate(in_file).table).gateway.streams_max == 7
 
@@ -290,6 +291,7 @@ def test_one_flag_reaches_every_setting_of_a_section() -> None:
     [
         ("gateway.streams-max", "expected section.key=value"),
         ("data-dir=/d", "expected section.key=value"),
+        ("max-txn-ops=1", "expected section.key=value"),
         ("data-dir.x=1", "expected section.key=value"),
         ("gateway.stream-max=1", 'did you mean "gateway.streams-max"'),
         ("gateways.streams-max=1", "gateways"),

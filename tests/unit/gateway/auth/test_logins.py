@@ -8,6 +8,7 @@ from __future__ import annotations
 import pytest
 
 from tests.unit.gateway.auth.identity_stage import Stage, state
+from zetcd.config import Config
 from zetcd.errors import (
     AuthFailed,
     AuthNotEnabled,
@@ -55,7 +56,7 @@ class Answers:
 class LoginStage(Stage):
     """A stage that also handles logins."""
 
-    def __init__(self, *, password_length_min: int = 0) -> None:
+    def __init__(self, *, password_length_min: int = Config().password_length_min) -> None:
         super().__init__()
         self.change(state(5), User("al", HASH, since=3), User("cn", HASH, no_password=True))
         self.answers = Answers()
@@ -146,6 +147,24 @@ def test_passwords_of_a_wrong_length_are_refused() -> None:
     for password in ("é" * 36, "é" * 8):
         stage.logins.hash(stage.begin(UserAddRequest("bo", password)), lambda _: None)
     assert len(stage.logins.take()) == 2
+
+
+@pytest.mark.parametrize("empty", ["", "\0"])
+def test_an_empty_password_is_neither_set_nor_accepted_unless_the_minimum_is_0(empty: str) -> None:
+    strict, lenient = LoginStage(), LoginStage(password_length_min=0)
+    request = UserAddRequest("bo", empty)
+    with pytest.raises(PasswordTooShort, match="--no-password"):
+        strict.logins.hash(strict.begin(request), lambda _: None)
+    lenient.logins.hash(lenient.begin(request), lambda _: None)
+    for stage, compared in ((strict, b""), (lenient, HASH)):
+        stage.authenticate("al", empty)
+        assert stage.logins.take()[-1].password_hash == compared
+
+
+def test_a_higher_minimum_leaves_existing_passwords_valid() -> None:
+    stage = LoginStage(password_length_min=8)
+    stage.authenticate("al", "short")
+    assert stage.logins.take()[-1].password_hash == HASH
 
 
 def test_what_is_refused_afterwards_is_the_answer() -> None:
