@@ -25,11 +25,14 @@ from zetcd.runtime.processes.core_files import forbid_core_files
 from zetcd.runtime.processes.stop_signals import exit_on_sigterm
 lazy from zetcd.commands.demo import run_demo
 lazy from zetcd.commands.encryption_variables import ignored_variables
+lazy from zetcd.commands.etcd.running import checked, file_settings
+lazy from zetcd.commands.etcd.settings import LauncherError, Settings
 lazy from zetcd.commands.local import LocalOptions, run_local
 lazy from zetcd.commands.supervise import run_node
 lazy from zetcd.common.keys.curve import UnusableKeys, write_keys
 lazy from zetcd.config import Config, config_from_table, load_config
 lazy from zetcd.config.certificate_checks import unchecked_listeners
+lazy from zetcd.config.loading import is_etcd_file
 lazy from zetcd.config.warnings import config_warnings, forwarded_peer_ports
 lazy from zetcd.runtime.files.key_text import encoding_problems
 lazy from zetcd.runtime.files.served import record_place
@@ -209,8 +212,12 @@ def config() -> None:
 @click.argument("config_file", type=_FILE)
 @click.option("--show", is_flag=True, help="Print all settings, including defaults.")
 def check(config_file: Path, *, show: bool) -> None:
-    """Validate CONFIG_FILE and report all problems found."""
-    found = _load(config_file, {})
+    """Validate CONFIG_FILE and report all problems found.
+
+    A file in YAML is checked as a configuration for zetcd etcd, together with the ETCD_* variables that are set.
+    """
+    is_yaml = is_etcd_file(config_file)
+    found, of_etcd = _load_as_etcd(config_file) if is_yaml else (_load(config_file, {}), ())
     if problems := [*unlisted_problems(found), *encoding_problems(found)]:
         _refuse(ConfigError(problems=problems, source=str(config_file)))
     try:
@@ -218,6 +225,7 @@ def check(config_file: Path, *, show: bool) -> None:
     except ConfigError as error:
         _refuse(error)
     warnings = [
+        *of_etcd,
         *config_warnings(found),
         *forwarded_peer_ports(found),
         *unchecked_listeners(found),
@@ -263,6 +271,18 @@ def _load(file: Path | None, settings: dict[str, str]) -> Config:
             if file is not None
             else config_from_table(settings)
         )
+    except ConfigError as error:
+        _refuse(error)
+
+
+def _load_as_etcd(file: Path) -> tuple[Config, tuple[str, ...]]:
+    """Load a file as ``zetcd etcd`` does, and return its warnings too. Exit if it is invalid."""
+    click.echo(f"{file} is YAML, so it is checked for: zetcd etcd --config-file {file}", err=True)
+    try:
+        return checked(file_settings(str(file), Settings(), os.environ), os.environ)
+    except LauncherError as error:
+        click.echo(str(error), err=True)
+        sys.exit(ExitCode.CONFIG)
     except ConfigError as error:
         _refuse(error)
 

@@ -175,6 +175,13 @@ def _is_within(value: object, depth: int) -> bool:
     return depth > 0 and all(_is_within(each, depth - 1) for each in items)
 
 
+def is_etcd_file(path: Path) -> bool:
+    """Return whether a readable file is a configuration for ``zetcd etcd`` rather than TOML with a mistake."""
+    with suppress(OSError):
+        return path.suffix != ".toml" and bool(_YAML_START.match(read_text(path)))
+    return False
+
+
 def parse_config(text: str, source: str = "") -> Config:
     """Parse TOML text into a configuration. Raise `ConfigError` if it is invalid."""
     try:

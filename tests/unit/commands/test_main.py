@@ -214,8 +214,8 @@ def test_a_log_file_that_cannot_be_opened_is_named(tmp_path: Path, command: str)
     ],
 )
 def test_a_configuration_of_etcd_is_recognized(tmp_path: Path, text: str, advice: str) -> None:
-    (tmp_path / "config").write_text(text)
-    result = CliRunner().invoke(main, ["config", "check", str(tmp_path / "config")])
+    (tmp_path / "config.toml").write_text(text)
+    result = CliRunner().invoke(main, ["config", "check", str(tmp_path / "config.toml")])
     assert (result.exit_code, advice in result.stderr) == (ExitCode.CONFIG, True)
 
 

@@ -28,7 +28,8 @@ Worked example
     native-processes = 0                             # open only the ports that etcd would open
 
 Deliberate differences from etcd
-    An unknown key in the configuration file produces a warning. As in etcd, self-signed certificates are stored in
+    An unknown key in the configuration file produces a warning, and `ignored` refuses a start if a setting without
+    effect would leave the member open or empty. As in etcd, self-signed certificates are stored in
     ``<data-dir>/fixtures``. Also as in etcd, if a signal stops the process, the exit status identifies the signal.
 
 Limits

@@ -1,6 +1,7 @@
 """Reads etcd's YAML configuration file. In this format, durations are in nanoseconds and TLS settings are nested maps.
 
 Keys are case-insensitive. Unknown keys are ignored with a warning, whereas etcd ignores them silently.
+`zetcd.commands.etcd.ignored` refuses those that would leave a member open or empty.
 """
 
 from __future__ import annotations
@@ -12,6 +13,7 @@ from typing import Final
 import yaml
 
 from zetcd.commands.etcd.flags import ACCEPTED, ENABLE_V2, LISTS, NO_V2, Flag, FlagType
+from zetcd.commands.etcd.ignored import unknown_key
 from zetcd.commands.etcd.settings import ALLOWED_CN, LauncherError, Settings
 from zetcd.commands.etcd.values import Value, parse, seconds_of_nanoseconds
 
@@ -114,6 +116,7 @@ def _set(settings: Settings, name: str, key: str, value: object) -> None:
     if flag is None or name in _FLAGS_ONLY:
         advice = f": {NO_V2}" if name == ENABLE_V2 and value else ""
         settings.warnings.append(f'ignoring unknown key "{key}" in {settings.file}{advice}')
+        settings.ignored += unknown_key(key, value, settings.file)
         return
     settings.given[name] = _value(flag, key, value)
 

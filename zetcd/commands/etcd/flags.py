@@ -394,7 +394,9 @@ def _other_flags(table: _Table) -> None:
         "config-file",
         _STRING,
         key="",
-        note="path to a YAML configuration file; if set, other flags and environment variables are ignored",
+        note="path to a YAML configuration file; if set, other flags and environment variables are ignored. "
+        "The start is refused if only an ignored or misspelled setting requires certificates or names the directory "
+        "with the member's data",
     )
     table.supported("version", _BOOL, "false", key="")
     table.supported(
@@ -409,8 +411,8 @@ def _other_flags(table: _Table) -> None:
         OWN_SETTINGS,
         FlagType.STRINGS,
         key="",
-        note="sets options in any section of zetcd's configuration (see configuration.md), for example "
-        "`gateway.streams-max=5000,supervisor.drain-seconds=10` (zetcd only)",
+        note="sets options in any section of zetcd's configuration (see configuration.md), and limits that have no "
+        "flag, for example `gateway.streams-max=5000,password-length-min=12` (zetcd only)",
     )
 
 

@@ -34,6 +34,7 @@ from zetcd.commands.etcd.flags import (
     FlagType,
     Treatment,
 )
+from zetcd.commands.etcd.ignored import check_ignored, overridden, unknown_variables
 from zetcd.commands.etcd.settings import LauncherError, Settings
 from zetcd.commands.etcd.translation import translate
 from zetcd.commands.lean_start import collector_paused, import_now
@@ -137,6 +138,18 @@ def exit_if_invalid() -> Iterator[None]:
 def configure(settings: Settings, environment: Mapping[str, str]) -> Config:
     """Check the settings, log warnings about them, and return the member's configuration."""
     log = telemetry.get_logger()
+    config, warnings = checked(settings, environment)
+    for warning in warnings:
+        log.warning(warning)
+    if not settings.is_set("data-dir"):
+        log.warning("'data-dir' was empty; using default", **{"data-dir": config.data_dir})
+    if settings.value("bootstrap-defrag-threshold-megabytes"):
+        log.info("Skipping defragmentation")
+    return config
+
+
+def checked(settings: Settings, environment: Mapping[str, str]) -> tuple[Config, tuple[str, ...]]:
+    """Return the member's configuration and any warnings. Raise `LauncherError` or `ConfigError` if it is invalid."""
     check(settings)
     name = str(settings.value("name"))
     data_dir = str(settings.value("data-dir") or f"{name}.etcd")
@@ -155,15 +168,9 @@ def configure(settings: Settings, environment: Mapping[str, str]) -> Config:
     config = config_from_table(table)
     # The table has etcd's default URLs filled in, so it does not show which of them the user wrote.
     written = {key: value for key, value in table.items() if key in settings.values()}
-    if problems := list(check_default_urls(config, written)):
+    if problems := [*check_default_urls(config, written), *check_ignored(settings, config)]:
         raise ConfigError(problems=problems)
-    for warning in translation.warnings:
-        log.warning(warning)
-    if not settings.is_set("data-dir"):
-        log.warning("'data-dir' was empty; using default", **{"data-dir": config.data_dir})
-    if settings.value("bootstrap-defrag-threshold-megabytes"):
-        log.info("Skipping defragmentation")
-    return config
+    return config, translation.warnings
 
 
 def _default_data_dir(name: str) -> str:
@@ -187,11 +194,7 @@ def with_all_sources(
         raise LauncherError(f'"{rest[0]}" is not a valid flag')
     file = settings.given.get("config-file") or environment.get(variable_of("config-file"))
     if file:
-        try:
-            text = read_text(Path(str(file)))
-        except NotUtf8 as error:
-            raise LauncherError(str(error)) from error
-        found = read_config_file(str(file), text)
+        found = file_settings(str(file), settings, environment)
         log.info(
             "loaded server configuration, other configuration command line flags and environment "
             "variables will be ignored if provided",
@@ -208,7 +211,19 @@ def with_all_sources(
         log.warning(
             "unrecognized environment variable", **{"environment-variable": variable}, **advice
         )
+    settings.ignored += unknown_variables(environment)
     return settings
+
+
+def file_settings(file: str, flags: Settings, environment: Mapping[str, str]) -> Settings:
+    """Read a configuration file, which overrides the flags and the environment."""
+    try:
+        text = read_text(Path(file))
+    except NotUtf8 as error:
+        raise LauncherError(str(error)) from error
+    found = read_config_file(file, text)
+    found.ignored += overridden(flags, environment, file)
+    return found
 
 
 def run_member(config: Config, settings: Settings, environment: Mapping[str, str]) -> NoReturn:

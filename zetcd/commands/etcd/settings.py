@@ -7,7 +7,7 @@ replaced it.
 from __future__ import annotations
 
 from dataclasses import dataclass, field
-from typing import Final
+from typing import Final, NamedTuple
 
 from zetcd.commands.etcd.flags import (
     ACCEPTED,
@@ -27,6 +27,19 @@ class LauncherError(Exception):
     """Raised when the settings are invalid. Uses etcd's error message if there is an equivalent."""
 
 
+class Ignored(NamedTuple):
+    """A flag, variable or key that has no effect."""
+
+    #: As the user wrote it.
+    name: str
+    #: The flag that it was meant to set.
+    flag: str
+    value: object
+    why: str
+    #: How to give it effect.
+    mend: str
+
+
 @dataclass(slots=True)
 class Settings:
     """The flags that were set explicitly, in the order they were specified."""
@@ -37,6 +50,8 @@ class Settings:
     file: str = ""
     #: Warnings to log about the settings.
     warnings: list[str] = field(default_factory=list)
+    #: The settings that have no effect, for `zetcd.commands.etcd.ignored`.
+    ignored: list[Ignored] = field(default_factory=list)
 
     def values(self) -> dict[str, Value]:
         """Return the flags that were set, with deprecated aliases replaced by their current names.
