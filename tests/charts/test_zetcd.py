@@ -19,6 +19,7 @@ from tests.charts.rendering import (
     pod_of,
     render,
 )
+from tests.open_ports import open_urls, opened_switches
 from zetcd import __version__
 from zetcd.commands.backup.commands import backup_group
 from zetcd.config.warnings import config_warnings
@@ -195,6 +196,12 @@ def test_an_empty_list_of_peers_admits_nobody():
     objects = render(networkPolicy={"enabled": True, "allowFrom": [], "monitoringFrom": []})
     (rule,) = objects["NetworkPolicy/main"]["spec"]["ingress"]
     assert rule["from"] == [{"podSelector": objects["StatefulSet/main"]["spec"]["selector"]}]
+
+
+@pytest.mark.parametrize("values", [{}, {"native": {"keys": {"name": "native"}}}], ids=str)
+def test_no_member_opens_what_the_defaults_keep_closed(values):
+    configs = configs_of(render(**values))
+    assert [open_urls(each) + opened_switches(each) for each in configs] == [[]] * 3
 
 
 def test_the_native_protocol_is_served_only_with_keys():

@@ -570,8 +570,9 @@ def test_the_three_examples_are_valid_on_three_machines_when_edited_as_they_say(
     for path in (each for each in EXAMPLES if each.stem.startswith("three-nodes")):
         text = path.read_text()
         lines = [
-            line if f"Leave {line.split(' ')[0]} " in text else line.replace("127.0.", "10.0.")
+            line.replace("127.0.", "10.0.")
             for line in text.splitlines()
+            if f"and remove {line.split(' ')[0]}." not in text
         ]
         assert validate(parse_config("\n".join(lines))) == ()
 

@@ -12,7 +12,7 @@ from typing import Final, NamedTuple
 from zetcd.config.rules import format_value
 from zetcd.config.sections import TransportSecurity
 from zetcd.config.tree import Config
-from zetcd.config.urls import is_secure
+from zetcd.config.urls import is_secure, is_unix_socket
 from zetcd.errors import Problem
 
 #: Each of these settings shows that the user wants the native port, and so does ``gateway.native-processes``.
@@ -22,6 +22,11 @@ _NATIVE_KEYS: Final = (
     "native-key-file",
     "native-client-keys-file",
     "allow-clear-native-clients",
+)
+#: How to keep callers without a certificate away from the native port.
+NATIVE_PORT_ADVICE: Final = (
+    "close the port with native-processes = 0 in [gateway], or run 'zetcd keys NAME' and set native-key-file and "
+    "native-client-keys-file"
 )
 
 
@@ -108,8 +113,37 @@ def check_authorities(config: Config) -> Iterator[Problem]:
             )
 
 
+def check_self_signed_peers(config: Config) -> Iterator[Problem]:
+    """Yield a problem if members are told to check each other's certificates, although each signs its own."""
+    security = config.peer_transport_security
+    if (
+        not security.auto_tls
+        or security.cert_file
+        or not any(map(is_secure, config.listen_peer_urls))
+    ):
+        return
+    checks = {
+        "client-cert-auth": security.client_cert_auth,
+        "trusted-ca-file": security.trusted_ca_file,
+    }
+    for name, value in checks.items():
+        if value:
+            yield Problem(
+                f"peer-transport-security.{name}",
+                format_value(value),
+                "makes the members reject each other, because with auto-tls no authority signs their certificates",
+                f"remove it (--peer-{name} for zetcd etcd) to encrypt without checking peers, as etcd does with "
+                "these settings. To check peers, set cert-file, key-file and trusted-ca-file instead of auto-tls",
+            )
+
+
 def unchecked_listeners(config: Config) -> Iterator[Problem]:
-    """Yield a warning if certificates are required, but none of the URLs that they would guard has TLS."""
+    """Yield a warning if certificates are required, but no URL has TLS, or the native port is open without keys."""
+    native = [each for each in config.listen_native_client_urls if not is_unix_socket(each)]
+    is_open = native and config.gateway.native_processes and not config.native_key_file
+    if is_open and config.requires_client_certificates():
+        why = "admits callers without the certificate that clients of the etcd API need"
+        yield Problem("listen-native-client-urls", format_value(native[0]), why, NATIVE_PORT_ADVICE)
     for side in _sides(config):
         urls = config.etcd_api_urls() if side.key == "listen-client-urls" else side.urls
         if side.security.requires_certificates and not any(map(is_secure, urls)):

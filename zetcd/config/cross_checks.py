@@ -11,7 +11,11 @@ from typing import Final
 from zetcd.common.member_name import is_member_name
 from zetcd.config.auth_token import parse_auth_token
 from zetcd.config.auto_compaction import REVISION, parse_retention
-from zetcd.config.certificate_checks import check_authorities
+from zetcd.config.certificate_checks import (
+    NATIVE_PORT_ADVICE,
+    check_authorities,
+    check_self_signed_peers,
+)
 from zetcd.config.cipher_suites import unknown_suites
 from zetcd.config.membership_id import member_id_of
 from zetcd.config.rules import check_section, format_duration, format_value, key_of
@@ -164,7 +168,7 @@ def _check_urls(config: Config) -> Iterator[Problem]:
                 key,
                 "[]",
                 "must contain at least one URL",
-                f'for example "{schemes[0]}://127.0.0.1:{port}"',
+                f'for example "{_advised_scheme(config, schemes)}://127.0.0.1:{port}"',
             )
         for url in sorted({each for each in urls if urls.count(each) > 1}):
             yield Problem(
@@ -173,9 +177,16 @@ def _check_urls(config: Config) -> Iterator[Problem]:
         for url in urls:
             reason = _url_problem(url, schemes, is_listening=is_listening)
             if reason:
-                yield Problem(
-                    key, format_value(url), reason, f'write it as "{schemes[0]}://10.0.0.1:{port}"'
-                )
+                advice = f'write it as "{_advised_scheme(config, schemes, url)}://10.0.0.1:{port}"'
+                yield Problem(key, format_value(url), reason, advice)
+
+
+def _advised_scheme(config: Config, schemes: tuple[str, ...], written: str = "") -> str:
+    """Return the scheme for a corrected URL, which must not lose the TLS that the user meant it to have."""
+    is_peer = schemes == PEER_SCHEMES
+    security = config.peer_transport_security if is_peer else config.client_transport_security
+    is_meant = security.is_any_set or written.lower().startswith("https")
+    return "https" if is_meant and "https" in schemes else schemes[0]
 
 
 def _url_problem(url: str, schemes: tuple[str, ...], *, is_listening: bool) -> str:
@@ -223,6 +234,12 @@ def _check_unencrypted(config: Config) -> Iterator[Problem]:
     is_allowed = config.native_key_file or config.allow_clear_native_clients
     if is_allowed or attribute in _unused_lists(config):
         return
+    mend = (
+        NATIVE_PORT_ADVICE
+        if config.requires_client_certificates()
+        else "enable encryption (run 'zetcd keys NAME' and set native-key-file), listen on 127.0.0.1, or set "
+        "allow-clear-native-clients = true if you trust the network"
+    )
     for url in getattr(config, attribute):
         address = _address_of(url, ("tcp",))
         if address is not None and not address.is_loopback:
@@ -230,8 +247,7 @@ def _check_unencrypted(config: Config) -> Iterator[Problem]:
                 key_of(attribute),
                 format_value(url),
                 "would allow anyone who can reach this address to read and write all data without encryption",
-                "enable encryption (run 'zetcd keys NAME' and set native-key-file), listen on 127.0.0.1, or set "
-                "allow-clear-native-clients = true if you trust the network",
+                mend,
             )
 
 
@@ -482,6 +498,7 @@ _CHECKS: Final[tuple[Callable[[Config], Iterable[Problem]], ...]] = (
     _check_tls,
     _check_peer_tls,
     check_authorities,
+    check_self_signed_peers,
     _check_retention,
     _check_auth_token,
     _check_safeguards,

@@ -19,6 +19,7 @@ from zetcd.config.urls import (
     CLIENT_SCHEMES,
     PEER_SCHEMES,
     HostPort,
+    is_secure,
     is_unix_socket,
     parse_initial_cluster,
     parse_url,
@@ -157,15 +158,14 @@ def _cipher_suites(config: Config) -> Iterator[Problem]:
 
 
 def _no_authority(config: Config) -> Iterator[Problem]:
-    for attribute in ("client_transport_security", "peer_transport_security"):
-        security = getattr(config, attribute)
-        if security.auto_tls and security.client_cert_auth and not security.trusted_ca_file:
-            yield Problem(
-                f"{key_of(attribute)}.client-cert-auth",
-                "true",
-                "admits no certificate, because auto-tls has no authority",
-                "remove it, or set trusted-ca-file",
-            )
+    security = config.client_transport_security
+    if security.auto_tls and security.client_cert_auth and not security.trusted_ca_file:
+        yield Problem(
+            "client-transport-security.client-cert-auth",
+            "true",
+            "admits no certificate, because auto-tls has no authority",
+            "remove it, or set trusted-ca-file",
+        )
 
 
 def _slowed_disk(config: Config) -> Iterator[Problem]:
@@ -199,7 +199,8 @@ def unreachable_url_warnings(config: Config) -> Iterator[Problem]:
             if not each.is_loopback and not each.is_any_host
         ]
         if remote and own and all(each.is_loopback for each in own):
-            scheme = urls[0].partition("://")[0]
+            has_tls = any(map(is_secure, (*urls, *getattr(config, listening.replace("-", "_")))))
+            scheme = "https" if has_tls else urls[0].partition("://")[0]
             yield Problem(
                 listening,
                 ", ".join(getattr(config, listening.replace("-", "_"))),

@@ -2,13 +2,11 @@
 
 from __future__ import annotations
 
-from pathlib import Path
-
 import pytest
 
 from zetcd.commands.etcd.running import configure
 from zetcd.commands.standby.etcd_process import read_settings
-from zetcd.config import config_from_table, load_config
+from zetcd.config import config_from_table
 from zetcd.config.warnings import config_warnings
 from zetcd.errors import ConfigError
 
@@ -23,12 +21,6 @@ def refused(table):
     with pytest.raises(ConfigError) as raised:
         config_from_table(table)
     return raised.value.problems
-
-
-def test_the_deployed_file_keeps_the_native_port_closed(tmp_path):
-    text = (Path(__file__).parents[3] / "deploy/config.toml").read_text()
-    (tmp_path / "file").write_text(text.replace("NODE", "node1").replace("/var/lib", str(tmp_path)))
-    assert load_config(tmp_path / "file").gateway.native_processes == 0
 
 
 @pytest.mark.parametrize(
@@ -84,5 +76,20 @@ def test_a_check_of_certificates_needs_an_authority(section, key, port, name, va
     assert "trusted-ca-file = " in problem.mend
     config_from_table(table | {section: STRICT | {name: value}})
     config_from_table({key: [f"http://127.0.0.1:{port}"], section: {name: value}})
-    self_signed = config_from_table(table | {section: {"auto-tls": True, name: value}})
-    assert bool(list(config_warnings(self_signed))) == (name == "client-cert-auth")
+    if (section, name) != (PEER, "client-cert-auth"):
+        self_signed = config_from_table(table | {section: {"auto-tls": True, name: value}})
+        assert bool(list(config_warnings(self_signed))) == (name == "client-cert-auth")
+
+
+@pytest.mark.parametrize(("name", "value"), [("client-cert-auth", True), ("trusted-ca-file", "ca")])
+def test_self_signed_peers_cannot_be_told_to_check_each_other(name, value):
+    table, security = (
+        {"listen-peer-urls": ["https://127.0.0.1:2380"]},
+        {"auto-tls": True, name: value},
+    )
+    (problem,) = refused(table | {PEER: security})
+    assert problem.key == f"{PEER}.{name}"
+    assert f"--peer-{name}" in problem.mend
+    # Many real files have auto-tls beside certificates, which take precedence, or beside URLs without TLS.
+    config_from_table(table | {PEER: security | STRICT})
+    config_from_table({"listen-peer-urls": ["http://127.0.0.1:2380"], PEER: security})

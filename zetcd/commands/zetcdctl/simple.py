@@ -62,6 +62,8 @@ from zetcd.messages.watch import WatchResponse
 _CLIENT_PORT: Final = -1
 #: The conventional offset of the native port from the peer port.
 _NATIVE_PORT: Final = 2
+#: Where a member serves the native protocol unless its clients need certificates.
+_DEFAULT_NATIVE_URL: Final = "tcp://127.0.0.1:2382"
 _EVERY_ADDRESS: Final = "0.0.0.0"  # noqa: S104 - for a machine that is known by its name only
 #: The settings that must be guessed for a new member and that also have an etcd environment variable. The cluster does
 #: not know their values.
@@ -308,22 +310,30 @@ _EXPANDED: Final = frozenset("$`!")
 def settings(added: MemberAdded) -> dict[str, str | list[str]]:
     """Return the new member's settings, keyed by their zetcd configuration names.
 
-    The client URLs are guessed. They take their host from the peer URLs and their scheme from the other members.
+    The client URLs are guessed from the peer URLs, and never admit more callers than those of the other members.
     """
     peers = [urlsplit(url) for url in added.response.member.peer_urls]
     first = peers[0]
-    scheme = _client_scheme(added)
+    others = [urlsplit(url) for each in added.response.members for url in each.client_urls]
+    has_tls = any(each.scheme in ("https", "unixs") for each in others)
+    scheme, port = "https" if has_tls else "http", _port(first, _CLIENT_PORT)
+    loopback = _loopback_address(first)
+    is_local = all(map(_is_local, others))
+    native = _url("tcp", loopback, _port(first, _NATIVE_PORT))
+    # To write the native URL is to open that port, which checks no certificates. Only a member that shares its machine
+    # needs one of its own.
+    needs_native = not has_tls and native != _DEFAULT_NATIVE_URL
     return {
         "name": added.name,
         "listen-peer-urls": [
             _url(each.scheme, _listen_address(each), _port(each)) for each in peers
         ],
-        "listen-client-urls": [_url(scheme, _listen_address(first), _port(first, _CLIENT_PORT))],
-        "listen-native-client-urls": [
-            _url("tcp", _loopback_address(first), _port(first, _NATIVE_PORT))
+        "listen-client-urls": [
+            _url(scheme, loopback if is_local else _listen_address(first), port)
         ],
+        **({"listen-native-client-urls": [native]} if needs_native else {}),
         "initial-advertise-peer-urls": list(added.response.member.peer_urls),
-        "advertise-client-urls": [_url(scheme, _host(first), _port(first, _CLIENT_PORT))],
+        "advertise-client-urls": [_url(scheme, loopback if is_local else _host(first), port)],
         "initial-cluster": added.initial_cluster(),
         "initial-cluster-state": "existing",
     }
@@ -394,9 +404,9 @@ def _missing_settings(added: MemberAdded, chosen: dict[str, str | list[str]]) ->
     yield "# Also copy the remaining settings from the other members, especially encryption-key-file if it is set."
 
 
-def _client_scheme(added: MemberAdded) -> str:
-    urls = [url for member in added.response.members for url in member.client_urls]
-    return "https" if urls and urls[0].startswith("https:") else "http"
+def _is_local(url: SplitResult) -> bool:
+    """Return whether only programs on its own machine can use a URL."""
+    return url.scheme.startswith("unix") or ipaddress.ip_address(_listen_address(url)).is_loopback
 
 
 def _host(url: SplitResult) -> str:

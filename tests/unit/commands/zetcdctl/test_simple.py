@@ -88,6 +88,14 @@ def test_the_native_port_stays_on_the_loopback_address_of_the_member(host, nativ
     assert config.listen_native_client_urls == (f"tcp://{native}:2382",)
 
 
+@pytest.mark.parametrize("client", ["http://localhost:2379", "http://[::1]:1", "unix://etcd:0"])
+def test_clients_stay_local_if_those_of_the_other_members_are(client, tmp_path):
+    what = added("http://n1:2380", "http://n2:2380", client)
+    for config in (pasted_configuration(what, tmp_path / "n2.toml"), pasted_environment(what)):
+        assert config.listen_client_urls == ("http://127.0.0.1:2379",)
+        assert config.advertise_client_urls == config.listen_client_urls
+
+
 def test_urls_of_the_native_kind_can_be_pasted_in_both_forms(tmp_path: Path) -> None:
     what = added("tcp://10.0.0.1:2380", "tcp://10.0.0.2:2380")
     config = pasted_configuration(what, tmp_path / "n2.toml")
