@@ -11,6 +11,8 @@ from pathlib import Path
 from playwright.sync_api import expect, sync_playwright
 
 from tests.integration.cluster import Cluster
+from tests.integration.snapshot_files import zetcdutl
+from zetcd.client import Client
 
 CHROMIUM = shutil.which("chromium") or shutil.which("chromium-browser")
 #: Sample Kubernetes objects as encoded by k8s.io/api 0.37, with the JSON and stored forms for each key.
@@ -24,6 +26,23 @@ _SETTINGS = "bcrypt-cost = 4\nheartbeat-interval = 250\nelection-timeout = 2500\
 def console_cluster(directory):
     """Return a three-member cluster in which only the first member's console allows editing."""
     return Cluster(directory, extra=_SETTINGS, extra_of={0: 'console = "edit"\n'})
+
+
+def save_snapshot(node, file):
+    with Client(node.endpoint, timeout=60) as client, file.open("wb") as opened:
+        client.save_snapshot(opened.write)
+
+
+def restore(cluster, file, *flags):
+    """Replace the data of all members by a snapshot, and leave them stopped."""
+    cluster.kill_all()
+    for node in cluster.nodes:
+        node.wipe()
+        zetcdutl(
+            "snapshot", "restore", file, *flags, "--data-dir", node.data_dir, "--name", node.name,
+            "--initial-cluster", cluster.initial_cluster,
+            "--initial-advertise-peer-urls", node.peer_url,
+        )  # fmt: skip
 
 
 def put_objects(client):
@@ -88,6 +107,11 @@ def expect_notice(page, text):
 
 
 def sign_in(page, user, password):
+    """Submit the dialog. Unless the same user returns, the tab then reloads."""
     page.get_by_label("User").fill(user)
     page.get_by_label("Password").fill(password)
     page.get_by_label("Password").press("Enter")
+
+
+def token_of(page):
+    return page.evaluate("sessionStorage.token")

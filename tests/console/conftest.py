@@ -1,5 +1,6 @@
 """The browser and cluster shared by all console tests.
 
+The cluster has been restored, so its revisions have 13 digits.
 Each test must leave the cluster healthy and without any users.
 """
 
@@ -7,9 +8,21 @@ from __future__ import annotations
 
 import pytest
 
-from tests.console.browser import CHROMIUM, PATIENCE_MS, WIDE, chromium, console_cluster
+from tests.console.browser import (
+    CHROMIUM,
+    PATIENCE_MS,
+    WIDE,
+    chromium,
+    console_cluster,
+    restore,
+    save_snapshot,
+)
 from tests.console.timing import QUICK_POLLS
+from tests.integration.cluster import Cluster
 from zetcd.client import Client
+from zetcd.messages.auth import PermissionType
+
+FIRST_REVISION = 3_200_000_000_000
 
 
 @pytest.fixture(scope="package", autouse=True)
@@ -25,9 +38,19 @@ def browser():
 
 
 @pytest.fixture(scope="package")
-def cluster(tmp_path_factory):
-    with console_cluster(tmp_path_factory.mktemp("console")) as started:
-        yield started
+def empty_snapshot(tmp_path_factory):
+    directory = tmp_path_factory.mktemp("empty")
+    with Cluster(directory, size=1) as lone:
+        save_snapshot(lone.nodes[0], directory / "empty.db")
+    return directory / "empty.db"
+
+
+@pytest.fixture(scope="package")
+def cluster(tmp_path_factory, empty_snapshot):
+    members = console_cluster(tmp_path_factory.mktemp("console"))
+    restore(members, empty_snapshot, f"--bump-revision={FIRST_REVISION}", "--mark-compacted")
+    with members:
+        yield members
 
 
 @pytest.fixture
@@ -59,3 +82,29 @@ def page(browser):
 @pytest.fixture
 def quick_polls(page):
     page.context.add_init_script(QUICK_POLLS)
+
+
+@pytest.fixture
+def users(cluster, client):
+    """Add root and una, who may use only the prefix ``only/``. Authentication is still disabled."""
+    client.user_add("root", "pw")
+    client.user_grant_role("root", "root")
+    client.role_add("only")
+    client.role_grant_permission("only", PermissionType.READWRITE, b"only/", b"only0")
+    client.user_add("una", "pw")
+    client.user_grant_role("una", "only")
+    yield
+    if client.auth_status().is_enabled:
+        with Client(cluster.endpoints, timeout=60, user="root", password="pw") as connected:
+            connected.auth_disable()
+    for user in ("root", "una"):
+        client.user_delete(user)
+    client.role_delete("only")
+
+
+@pytest.fixture
+def root(cluster, client, users):  # noqa: ARG001 - a fixture cannot use `usefixtures`
+    """Enable authentication."""
+    client.auth_enable()
+    with Client(cluster.endpoints, timeout=60, user="root", password="pw") as connected:
+        yield connected

@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import re
 import time
 from datetime import UTC, datetime
 
@@ -82,3 +83,13 @@ def test_a_time_is_local_unless_it_has_a_zone_and_past_unless_it_has_a_day(brows
         page.goto(url_of(node))
         found = page.evaluate(script, [list(TIMES), seconds(NOW)])
     assert found == [seconds(each) for each in TIMES.values()]
+
+
+@pytest.mark.parametrize("upto", [99, 3_200_000_000_099, 1_000_000_000_000_099])
+def test_the_banner_names_revisions_of_any_length(page, node, upto):
+    page.goto(url_of(node, f"keys?rev={upto - 9}&at=1800000000&upto={upto}"))
+    expect(page.locator(".past")).to_contain_text(
+        f"revision {upto - 9:,}. Changes up to revision {upto:,} were made"
+    )
+    page.goto(url_of(node, f"keys?rev={upto}&at=1800000000&upto={upto}"))
+    expect(page.locator(".past p")).to_have_text(re.compile(f"revision {upto:,}\\. $"))

@@ -7,8 +7,6 @@ from playwright.sync_api import expect
 
 from tests.console.browser import PHONE, edit, expect_notice, held, press, sign_in, url_of
 from tests.console.clients import value_of
-from zetcd.client import Client
-from zetcd.messages.auth import PermissionType
 
 pytestmark = pytest.mark.timeout(600)
 
@@ -285,24 +283,6 @@ def test_a_save_during_a_change_of_the_leader_is_applied_once(page, cluster, nod
     expect_state(page, "done")
     (stored,) = client.get(b"life/leader").kvs
     assert (stored.value, stored.version) == (b"mine", 2)
-
-
-@pytest.fixture
-def root(cluster, client):
-    """Enable authentication, with a user who may use only the prefix ``only/``."""
-    client.user_add("root", "pw")
-    client.user_grant_role("root", "root")
-    client.role_add("only")
-    client.role_grant_permission("only", PermissionType.READWRITE, b"only/", b"only0")
-    client.user_add("una", "pw")
-    client.user_grant_role("una", "only")
-    client.auth_enable()
-    with Client(cluster.endpoints, timeout=60, user="root", password="pw") as connected:
-        yield connected
-        connected.auth_disable()
-    for user in ("root", "una"):
-        client.user_delete(user)
-    client.role_delete("only")
 
 
 def test_a_save_goes_on_after_its_token_has_expired(page, node, root):

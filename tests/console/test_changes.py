@@ -3,13 +3,17 @@
 from __future__ import annotations
 
 import base64
+import json
+import os
 import shlex
+from functools import partial
 
 import pytest
 from playwright.sync_api import expect
 
 from tests.console.browser import edit, expect_notice, press, url_of
 from tests.console.clients import value_of
+from zetcd.messages.cluster import AlarmAction, AlarmRequest, AlarmResponse, AlarmType
 
 pytestmark = pytest.mark.timeout(600)
 
@@ -226,3 +230,107 @@ def test_a_value_that_is_too_large_says_so_and_a_failure_ends_the_last_notice(pa
     press(page, "Save")
     expect(page.get_by_role("alert")).to_contain_text("Nothing was saved")
     expect(page.get_by_text("Saved as revision")).to_have_count(0)
+
+
+@pytest.mark.parametrize("is_chosen_again", [True, False])
+def test_a_corrected_file_is_never_saved_with_its_old_bytes(
+    page, node, client, tmp_path, is_chosen_again
+):
+    client.put(b"corrected", b"old")
+    file = tmp_path / "value"
+    file.write_text("wrong")
+    edit(page, node, "corrected")
+    chooser, preview = page.get_by_label("Or from a file"), page.locator(".editor .diff ins")
+    chooser.set_input_files(file)
+    expect(preview).to_have_text("+ wrong")
+    file.write_text("right")
+    os.utime(file, (0, file.stat().st_mtime + 10))
+    if not is_chosen_again:
+        press(page, "Save")
+        expect(page.get_by_role("alert")).to_contain_text("Choose it again")
+        assert value_of(client, b"corrected") == b"old"
+    chooser.set_input_files(file)
+    expect(preview).to_have_text("+ right")
+    press(page, "Save")
+    expect_notice(page, "Saved as revision")
+    assert value_of(client, b"corrected") == b"right"
+
+
+def test_cancel_asks_before_it_discards_an_edit(page, node, client):
+    client.put(b"canceled", b"old")
+    box = edit(page, node, "canceled")
+    for name in ("Cancel", "Edit"):
+        press(page, name)
+    box.fill("typed")
+    press(page, "Cancel")
+    expect(page.get_by_role("button", name="Keep editing")).to_be_focused()
+    press(page, "Keep editing")
+    expect(box).to_have_value("typed")
+    for name in ("Cancel", "Discard"):
+        press(page, name)
+    expect(page.locator(".value")).to_have_text("old")
+
+
+def test_every_field_for_a_name_shows_how_it_reads_backslashes(page, node, client):
+    hint = page.locator(".escapes:visible code:first-child")
+    page.goto(url_of(node, "watch"))
+    page.get_by_label("Key or prefix").fill(r"C:\x41")
+    expect(hint).to_have_text("C:A")
+    page.goto(url_of(node, "keys"))
+    page.get_by_role("searchbox").fill(r"C:\x42")
+    expect(hint).to_have_text("C:B")
+    press(page, "Search…")
+    expect(hint).to_have_text(["C:B", "C:B"])
+    press(page, "Cancel")
+    page.get_by_role("searchbox").fill("")
+    for name in ("New key", "Allow changes"):
+        press(page, name)
+    expect(hint).to_have_count(0)
+    page.get_by_role("textbox", name="Key").fill(r"\\\\host\\x41\temp")
+    expect(hint).to_have_text(r"\\host\x41\temp")
+    press(page, "Save")
+    expect_notice(page, "Saved as revision")
+    assert value_of(client, rb"\\host\x41\temp") == b""
+
+
+@pytest.mark.usefixtures("quick_polls")
+def test_a_full_store_promises_no_undo(page, node, client):
+    client.put(b"full", b"precious")
+    page.goto(url_of(node, "keys?key=full"))
+    for name in ("Asks before changes", "Delete"):
+        press(page, name)
+    dialog = page.get_by_role("dialog")
+    expect(dialog).to_contain_text("You can undo this.")
+    press(page, "Keep it")
+
+    def at_the_quota(route):
+        overview = json.loads(route.fetch().json()["overview"])
+        for member in overview["verdict"]["members"]:
+            member["store_bytes"] = member["quota_bytes"]
+        route.fulfill(json={"overview": json.dumps(overview)})
+
+    # Only a refused write raises the alarm, so a store can be full without one.
+    page.route("**/overview", at_the_quota)
+    press(page, "Delete")
+    expect(dialog).to_contain_text("Undo may be refused")
+    press(page, "Keep it")
+    page.unroute_all(behavior="wait")
+    alarm = partial(AlarmRequest, member_id=node.member_id(), alarm=AlarmType.NOSPACE)
+    client.call(alarm(AlarmAction.ACTIVATE), AlarmResponse)
+    try:
+        expect(page.locator(".alerts")).to_contain_text("NOSPACE")
+        press(page, "Delete")
+        expect(dialog).to_contain_text("Undo may be refused")
+        expect(dialog).not_to_contain_text("You can undo")
+        with page.expect_download() as download:
+            press(page, "Download")
+        assert download.value.path().read_bytes() == b"precious"
+        press(page, "Delete")
+        expect_notice(page, "Undo may be refused")
+        press(page, "Undo")
+        expect_notice(page, "Nothing was undone")
+    finally:
+        client.call(alarm(AlarmAction.DEACTIVATE), AlarmResponse)
+    press(page, "Try again")
+    expect_notice(page, "Undone")
+    assert value_of(client, b"full") == b"precious"

@@ -80,7 +80,7 @@ def test_the_history_has_deletions_and_ends_at_the_compaction(page, node, client
     changes.last.click()
     expect(page.get_by_text("The value before this change has been compacted.")).to_be_visible()
     press(page, "As of…")
-    page.get_by_role("spinbutton").fill(str(first))
+    page.get_by_label("Or revision").fill(f"{first:,}")
     press(page, "Show")
     expect(page.get_by_text("This revision has been compacted.")).to_have_count(2)
 
@@ -177,3 +177,34 @@ def test_a_watch_from_a_compacted_revision_names_the_oldest_one(page, node, clie
     client.compact(revision)
     page.goto(url_of(node, "watch?prefix=old&from=1"))
     expect(page.get_by_text(f"history before revision {revision:,} is compacted")).to_be_visible()
+
+
+@pytest.mark.parametrize(
+    ("place", "name", "items", "count"),
+    [
+        ("in=twice/", "Show more", ".names a", 150),
+        ("in=twice/&all=1", "Show more", ".names a", 150),
+        ("key=twice/000", "Show older", ".changes li", 30),
+    ],
+)
+def test_two_presses_list_a_page_once(page, node, client, place, name, items, count):
+    if not client.get(b"twice/000").kvs:
+        put_all(client, [b"twice/%03d" % number for number in range(150)])
+        for _ in range(29):
+            client.put(b"twice/000")
+    page.goto(url_of(node, f"keys?{place}"))
+    page.get_by_role("button", name=name).evaluate("button => [button.click(), button.click()]")
+    expect(page.get_by_role("button", name=name)).to_have_count(0)
+    # This call is sent after both, so their answers are due before its own.
+    page.evaluate("import('./api.js').then(({ get }) => get('twice/000'))")
+    expect(page.locator(items)).to_have_count(count)
+
+
+def test_a_double_click_opens_no_key_that_moves_under_it(page, node, client):
+    put_all(client, [b"moved/%03d" % number for number in range(101)])
+    page.goto(url_of(node, "keys?in=moved/"))
+    press(page, "Show more")
+    page.get_by_role("link", name="100", exact=True).hover()
+    page.mouse.down(click_count=2)
+    page.mouse.up(click_count=2)
+    assert page.evaluate("location.hash") == "#/keys?in=moved/"

@@ -10,11 +10,10 @@ import re
 import pytest
 from playwright.sync_api import expect
 
-from tests.console.browser import edit, expect_notice, press, url_of
+from tests.console.browser import edit, expect_notice, press, restore, save_snapshot, url_of
 from tests.console.clients import put_all, zetcdctl
 from tests.console.timing import skip_time, wait_for_update
 from tests.integration.cluster import Cluster
-from tests.integration.snapshot_files import make_member
 from zetcd.client import Client
 
 pytestmark = [pytest.mark.timeout(600), pytest.mark.usefixtures("quick_polls")]
@@ -129,19 +128,98 @@ def test_a_watch_says_that_its_member_has_no_leader(page, cluster, node, client)
     expect(page.locator(".outdated")).to_be_empty()
 
 
-def test_a_hidden_key_is_listed_and_says_why_it_cannot_be_read(page, tmp_path):
+def start_again(cluster, file, *flags):
+    restore(cluster, file, *flags)
+    cluster.nodes[0].start_serving()
+
+
+def test_a_hidden_key_is_listed_and_watched_and_says_why_it_cannot_be_read(page, tmp_path):
     with Cluster(tmp_path, size=1) as cluster:
         (node,) = cluster.nodes
         with Client(node.endpoint, timeout=60) as client:
-            client.put(b"leader", b"former", lease=client.lease_grant(60).id)
-        zetcdctl(f"--endpoints={node.endpoint}", "snapshot", "save", str(tmp_path / "copy.db"))
-        node.kill()
-        node.wipe()
-        make_member(node, "snapshot", "restore", tmp_path / "copy.db")
-        node.start_serving()
+            lease = client.lease_grant(60).id
+            client.put(b"leader", b"former", lease=lease)
+        save_snapshot(node, tmp_path / "copy.db")
+        start_again(cluster, tmp_path / "copy.db")
+        tab = page.context.new_page()
+        watch(tab, node, "key=leader")
         page.goto(url_of(node, "keys"))
         page.get_by_role("link", name="leader", exact=True).first.click()
-        expect(page.locator("body")).to_contain_text("zetcdctl lease revoke")
+        expect(page.get_by_text("This key is hidden after a recovery")).to_be_visible()
+        revoke = page.locator(".empty .command").inner_text().split()
+        zetcdctl(f"--endpoints={node.endpoint}", *revoke[1:])
+        expect(tab.locator("summary")).to_contain_text(["delete leader"])
+        press(page, "Try again")
+        expect(page.get_by_text("This key does not exist.")).to_be_visible()
+
+
+@pytest.mark.parametrize("flags", [(), ("--bump-revision=0",)], ids=["jumping", "falling"])
+def test_an_editor_and_a_key_say_that_the_cluster_was_restored(page, tmp_path, flags):
+    with Cluster(tmp_path, size=1, extra='console = "edit"\n') as cluster:
+        (node,) = cluster.nodes
+        with Client(node.endpoint, timeout=60) as client:
+            client.put(b"same", b"1")
+            revision = client.put(b"edited", b"a\nb\nc").header.revision
+            save_snapshot(node, tmp_path / "copy.db")
+            client.put(b"edited", b"lost\nb\nc")
+        tab = page.context.new_page()
+        tab.goto(url_of(node, "keys?key=same"))
+        expect(tab.locator(".value")).to_have_text("1")
+        box = edit(page, node, "edited")
+        box.fill("lost\nb\nmine")
+        start_again(cluster, tmp_path / "copy.db", *flags)
+        for each in (page, tab):
+            expect(each.locator(".outdated")).to_contain_text("the cluster has been restored")
+        press(page, "Save")
+        expect(page.get_by_role("alert")).to_contain_text("the cluster was restored")
+        expect(box).to_have_value("lost\nb\nmine")
+        press(page, f"Overwrite revision {revision:,}")
+        expect(page.locator(".value")).to_have_text("lost b mine")
+        expect(page.locator(".outdated")).to_be_empty()
+
+
+def test_an_editor_says_when_its_key_has_changed(page, node, client):
+    client.put(b"under/edit", b"old")
+    edit(page, node, "under/edit").fill("mine")
+    client.put(b"under/edit", b"theirs")
+    expect(page.locator(".outdated")).to_contain_text("this key has been changed. Save")
+
+
+def test_a_watch_keeps_its_lines_and_its_pause_on_back(page, node, client):
+    watch(page, node, "prefix=back/")
+    client.put(b"back/first", b"1")
+    page.locator("summary").click()
+    page.get_by_role("link", name="Open the key").click()
+    expect(page.locator(".value")).to_have_text("1")
+    client.put(b"back/meanwhile")
+    page.go_back()
+    names = page.locator("summary .mono")
+    expect(names).to_have_text(["back/meanwhile", "back/first"])
+    press(page, "Pause")
+    watch(page, node, "prefix=back/other/")
+    page.go_back()
+    expect(page.get_by_role("button", name="Resume")).to_be_visible()
+    expect(names).to_have_count(2)
+    press(page, "Watch")
+    expect(names).to_have_count(0)
+
+
+@pytest.mark.parametrize("view", ["id", "start"])
+def test_the_time_left_of_a_lease_falls_and_follows_the_leader(page, node, client, view):
+    leases = [client.lease_grant(45).id for _ in range(2)]
+    lease = min(leases)
+    page.goto(url_of(node, f"leases?{view}={lease:x}"))
+    left = page.locator("p:has-text('Time left') > span, td:last-child > span").first
+    expect(left).to_have_text(re.compile(r"^\d+ s$"))
+    expect(left).not_to_have_text(left.inner_text())
+    # Without another answer from the leader, the page would now count the lease as run out.
+    with page.expect_response("**/timetolive"):
+        skip_time(page, 60)
+    expect(left).to_have_text(re.compile(r"^[1-9]\d* s$"))
+    for each in leases:
+        client.lease_revoke(each)
+    skip_time(page, 60)
+    expect(left).to_have_text("expired")
 
 
 def test_a_watch_starts_over_after_each_kind_of_restore(page, tmp_path):
@@ -154,13 +232,7 @@ def test_a_watch_starts_over_after_each_kind_of_restore(page, tmp_path):
                 for key in keys:
                     client.put(key)
 
-        def restore(*flags):
-            node.kill()
-            node.wipe()
-            make_member(node, "snapshot", "restore", file, *flags)
-            node.start_serving()
-
-        zetcdctl(f"--endpoints={node.endpoint}", "snapshot", "save", str(file))
+        save_snapshot(node, file)
         watch(page, node, "prefix=r/")
         put(b"r/first")
         names = page.locator("summary .mono")
@@ -168,7 +240,7 @@ def test_a_watch_starts_over_after_each_kind_of_restore(page, tmp_path):
         # The revision falls, is reused by other writes, and jumps.
         for flags, others in ((["--bump-revision=0"], 0), (["--bump-revision=0"], 5), ([], 0)):
             press(page, "Pause")
-            restore(*flags)
+            start_again(cluster, file, *flags)
             put(*[b"other"] * others)
             press(page, "Resume")
             expect(names).to_have_count(0)

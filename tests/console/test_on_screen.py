@@ -7,10 +7,27 @@ import json
 import pytest
 from playwright.sync_api import expect
 
-from tests.console.browser import PHONE, WIDE, edit, expect_notice, press, url_of
+from tests.console.browser import (
+    PHONE,
+    WIDE,
+    edit,
+    expect_notice,
+    press,
+    sign_in,
+    url_of,
+    wait_for_history,
+)
 from tests.console.clients import put_all
 
 pytestmark = pytest.mark.timeout(600)
+
+FITS = "element => element.clientWidth > 0 && element.scrollWidth <= element.clientWidth"
+ARE_APART = """all => {
+    const boxes = all.map((each) => each.getBoundingClientRect());
+    const isBefore = (one, other) => one.right <= other.left + 1 || one.bottom <= other.top + 1;
+    return boxes.every((one) => one.left >= 0 && one.right <= innerWidth
+        && boxes.every((other) => one === other || isBefore(one, other) || isBefore(other, one)));
+}"""
 
 
 @pytest.fixture(params=[WIDE, PHONE], ids=["wide", "phone"], autouse=True)
@@ -109,3 +126,37 @@ def test_a_watched_change_at_the_bottom(page, node, client, screen):
     expect(lines).to_have_count(60)
     lines.last.locator("summary").click()
     expect_on_screen(lines.last.get_by_role("link", name="Open the key"))
+
+
+def test_long_revisions_fit_the_history_and_their_fields(page, node, client):
+    revision = [client.put(b"fitting", b"%d" % each).header.revision for each in range(2)][-1]
+    assert len(str(revision)) == 13
+    page.goto(url_of(node, "keys?key=fitting"))
+    wait_for_history(page)
+    parts = page.locator(".changes li button > *")
+    assert parts.evaluate_all("all => all.every(each => each.offsetHeight < 30)")
+    assert page.locator(".changes").evaluate(FITS)
+    page.goto(url_of(node, "watch?prefix=fitting"))
+    start = page.get_by_label("From revision")
+    start.fill(f"{revision:,}")
+    assert start.evaluate(FITS)
+    press(page, "Watch")
+    expect(page.locator("summary")).to_contain_text([f"{revision:,} put fitting"])
+
+
+@pytest.mark.usefixtures("root")
+def test_nothing_in_the_header_covers_anything_else(page, node, screen):
+    def assert_apart():
+        for width in (320, 360, 390) if screen is PHONE else (801, 900, 1280):
+            page.set_viewport_size(screen | {"width": width})
+            parts = page.locator("header").locator(".brand, .user, a, button")
+            assert parts.evaluate_all(f"all => all.every({FITS})"), width
+            assert parts.evaluate_all(ARE_APART), width
+
+    page.goto(url_of(node))
+    page.locator("header").get_by_role("button", name="Sign in").wait_for()
+    assert_apart()
+    page.locator("header").get_by_role("button", name="Sign in").click()
+    sign_in(page, "una", "pw")
+    expect(page.locator(".user")).to_have_text("una")
+    assert_apart()

@@ -16,6 +16,7 @@ Invariants
       text.
     - A view's time is set only when its data arrives. A view that is not current says so.
     - Without a valid token, ``main.js`` keeps the page off the screen, and nothing polls or watches for it.
+    - A sign-in reloads the tab, unless the same user has loaded everything in it.
     - Every write is conditional on the key's revision and is never retried by the console.
 
 Files

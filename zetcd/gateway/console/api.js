@@ -8,8 +8,11 @@ const NEEDS_USER = /invalid auth token|user name is empty|revision of auth store
 const AMBIGUOUS = new Set([1, 2, 4, 13, 14]);
 // The statuses with which a proxy reports that it cannot reach the member.
 const UNREACHABLE = new Set([502, 503, 504]);
+const KEY_READS = new Set(["kv/range", "zetcd/history"]);
 const NO_LEADER = "etcdserver: no leader";
-const HIDDEN = "zetcd: a key is hidden after a recovery";
+export const HIDDEN = "zetcd: a key is hidden after a recovery";
+// By default, a restore adds at least this much to the revision.
+const RESTORE_JUMP = 1e9;
 
 // The console's event bus. The events are `session` (the session changed), `signed-in` (a user signed in), `changed`
 // (a key was modified), `opened` and `closed` (for the editor), and `local` (whether a read was served locally).
@@ -33,11 +36,21 @@ export class CallError extends Error {
   }
 }
 
+// Avoid the Authorization header, because a proxy may be using it.
+const TOKEN = "Grpc-Metadata-Token";
+
+/** Returns a copy of a valid token that is dated now, or "" if the member gives none. */
+export const freshToken = (token) =>
+  fetch("token", { headers: { [TOKEN]: token }, signal: AbortSignal.timeout(3000) })
+    .then((response) => (response.ok ? response.text() : ""))
+    // A proxy may answer with a page of its own.
+    .then((text) => (/^[\w-]+$/.test(text) ? text : ""))
+    .catch(() => "");
+
 /** Sends a POST request, and returns the response once its headers arrive. */
 export async function post(path, body, { signal, needsLeader, isAnonymous = false, metadata = {} }) {
   const headers = { "Content-Type": "application/json", ...metadata };
-  // Avoid the Authorization header, because a proxy may be using it.
-  if (credentials.token && !isAnonymous) headers["Grpc-Metadata-Token"] = credentials.token;
+  if (credentials.token && !isAnonymous) headers[TOKEN] = credentials.token;
   if (needsLeader) headers["Grpc-Metadata-Hasleader"] = "true";
   const options = { method: "POST", headers, body: JSON.stringify(body), signal };
   const response = await fetch(`../v3/${path}`, options);
@@ -59,6 +72,15 @@ export async function post(path, body, { signal, needsLeader, isAnonymous = fals
 export const asCallError = (error) =>
   error instanceof CallError ? error : new CallError("the member is not responding", 14);
 
+/** Returns whether the cluster was restored or replaced between two linearizable reads, given their headers. */
+export function isRestored(before, after) {
+  const growth = after.revision - before.revision;
+  return before.cluster_id !== after.cluster_id || growth < 0 || growth >= RESTORE_JUMP;
+}
+
+/** The header of the tab's last linearizable read of a key, and how often those reads have shown a restore. */
+export const timeline = { header: null, restores: 0 };
+
 /** Makes a call without retrying it. */
 export async function attempt(
   path,
@@ -68,9 +90,16 @@ export async function attempt(
   const signals = [AbortSignal.timeout(seconds * 1000), signal].filter(Boolean);
   // A member that knows the deadline says in time why a key is hidden.
   const metadata = path.startsWith("kv/") ? { "Grpc-Timeout": `${Math.ceil(seconds)}S` } : {};
+  // Responses may overtake each other, so compare this one only with one that had arrived before the request.
+  const { header, restores } = timeline;
   try {
     const response = await post(path, body, { signal: AbortSignal.any(signals), needsLeader, isAnonymous, metadata });
-    return await response.json();
+    const answer = await response.json();
+    if (needsLeader && KEY_READS.has(path) && restores === timeline.restores) {
+      if (header && isRestored(header, answer.header)) timeline.restores++;
+      timeline.header = answer.header;
+    }
+    return answer;
   } catch (error) {
     throw asCallError(error);
   }
@@ -112,6 +141,12 @@ export function entryOf(response) {
   if (!found) return null;
   const { value, mod_revision: revision, version, lease } = found;
   return { value: fromBase64(value), revision: Number(revision), version: Number(version), lease };
+}
+
+/** Returns the response's header and the key's latest change, if any. Unlike a range, this works for a hidden key. */
+export async function lastChange(ask, key, signal) {
+  const { header, changes } = await ask("zetcd/history", { key: btoa(key), limit: 1 }, { signal, needsLeader: true });
+  return { header, change: changes?.[0] };
 }
 
 export const get = async (key, revision, signal) =>

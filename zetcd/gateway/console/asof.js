@@ -1,7 +1,7 @@
 // The "As of" control, which lets the user choose a past time or revision and indicates which one is being viewed.
 
 import { button, dialog, field, fill, form, h, input } from "./dom.js";
-import { clock, number, time } from "./format.js";
+import { clock, number, revisionInput, revisionOf, time } from "./format.js";
 import { readOverview } from "./verdict.js";
 
 const AGO = /^(\d{1,6}) ?(s|m|min|h|d)(?: ago)?$/i;
@@ -60,9 +60,9 @@ export function askPast(place) {
   const link = (changes) => place.link({ key: place.key, ...changes });
   return dialog("Show the keys as they were", (close) => {
     const when = input({ placeholder: FORMS, maxlength: 40 });
-    const box = input({ type: "number", min: 1, value: place.revision || "" });
+    const box = revisionInput(place.revision);
     const [times, problem] = [h("div"), h("p.bad", { role: "alert" })];
-    when.oninput = () => (box.value = "");
+    when.oninput = () => [(box.value = ""), box.setCustomValidity("")];
     box.oninput = () => (when.value = "");
     moments(link, close).then(
       (list) => fill(times, list),
@@ -72,7 +72,7 @@ export function askPast(place) {
     function submit() {
       const text = when.value.trim();
       if (text) resolve(text).then(show, (error) => fill(problem, error.message));
-      else if (box.value) show({ rev: box.valueAsNumber });
+      else if (box.value) show({ rev: revisionOf(box.value) });
       else fill(problem, "Enter a time or a revision.");
     }
     const buttons = h("div.row.end", button("Cancel", close), h("button.primary", "Show"));
@@ -85,7 +85,8 @@ export function askPast(place) {
  * notes which changes may be missing.
  */
 export function pastBanner({ key, revision, link }, parameters) {
-  const [at, upto] = [parameters.at, parameters.upto].map((each) => (/^\d{1,12}$/.test(each) ? Number(each) : 0));
+  const at = /^\d{1,12}$/.test(parameters.at) ? Number(parameters.at) : 0;
+  const upto = revisionOf(parameters.upto);
   const shown = `revision ${number(revision)}`;
   const last = h("a", { href: link({ key, rev: upto }) }, `revision ${number(upto)}`);
   const missing = upto

@@ -5,12 +5,14 @@ import { address, shortName, toText } from "./bytes.js";
 import { button, command, confirmed, dialog, fill, h } from "./dom.js";
 import { leaseName, number } from "./format.js";
 import { changeButton, failed, refused, showState, unknown } from "./life.js";
-import { allowChanges, session } from "./session.js";
+import { allowChanges, isLocked, session } from "./session.js";
 import { changeView, downloadButton } from "./value.js";
+import { lacksRoom } from "./verdict.js";
 
 const COMMAND_BYTES_MAX = 2000;
 const NO_LEASE = "0";
 const CHANGES_SEARCHED = 100;
+const NO_ROOM = "The store is full, so Undo may be refused until space is freed.";
 
 /** Shows the result of the most recent change. The notice remains visible when the user switches pages. */
 export const notice = h("div", { role: "status", tabindex: -1 });
@@ -22,10 +24,15 @@ export function tell(key, { state, text, undo = null }, ...actions) {
   showState(notice, state, h("p", h("code", shortName(key)), " ", text), buttons);
 }
 
-const conflictWith = (found) => ({
-  ...refused(`the key has since been ${found ? `modified at revision ${number(found.revision)}` : "deleted"}`),
-  found,
-});
+function conflictWith(found, seen) {
+  if (!found) return { ...refused("the key has since been deleted"), found };
+  // Only a restore can give a key another value without raising its revision.
+  const isRestored = found.revision <= seen?.revision;
+  const what = isRestored
+    ? "the cluster was restored, and the key has its value of"
+    : "the key has since been modified at";
+  return { ...refused(`${what} revision ${number(found.revision)}`), found, isRestored };
+}
 
 /** Returns the lease to set when replacing one entry with another, or undefined if the lease is unchanged. */
 const leaseChange = (from, to) => (from?.lease === to?.lease ? undefined : (to?.lease ?? NO_LEASE));
@@ -50,12 +57,12 @@ function transaction(key, seen, value, lease) {
 async function write(key, seen, value, options) {
   const { lease, isUndo, unanswered, remark = "" } = options;
   const before = await call("kv/range", { key: btoa(key), serializable: true }).catch((error) => {
-    if (error.needsUser || error.isAmbiguous) throw error;
+    if (error.needsUser || error.isAmbiguous || error.isHidden) throw error;
     return {};
   });
   // After a restore, the same revision can have a different value.
   const other = entryOf(before);
-  if (seen && other?.revision === seen.revision && other.value !== seen.value) return conflictWith(other);
+  if (seen && other?.revision === seen.revision && other.value !== seen.value) return conflictWith(other, seen);
   const wanted = value === null ? null : { value, lease: lease === NO_LEASE ? undefined : (lease ?? seen?.lease) };
   function doneAt(revision) {
     const written = wanted && { ...wanted, revision };
@@ -86,7 +93,7 @@ async function write(key, seen, value, options) {
     return { state: "done", text };
   }
   // A write of the same value is no conflict, unless it may be someone's revert of an unanswered write.
-  return found && matches(seen) && !unanswered.length ? write(key, found, value, options) : conflictWith(found);
+  return found && matches(seen) && !unanswered.length ? write(key, found, value, options) : conflictWith(found, seen);
 }
 
 /**
@@ -164,8 +171,14 @@ async function apply(key, seen, value, options, unanswered = []) {
 
 export async function deleteKey(key, seen) {
   if (!(await allowChanges())) return;
-  const content = h("p", h("code", shortName(key)), " will be deleted. You can undo this.");
-  if (await confirmed("Delete this key?", content, "Delete", "Keep it", "danger")) await apply(key, seen, null);
+  const isFull = await lacksRoom(key.length + seen.value.length);
+  if (isLocked()) return;
+  const content = [
+    h("p", h("code", shortName(key)), " will be deleted.", isFull === false && " You can undo this."),
+    isFull && h("div.banner.warn", h("p", NO_ROOM), downloadButton(seen.value)),
+  ];
+  if (await confirmed("Delete this key?", content, "Delete", "Keep it", "danger"))
+    await apply(key, seen, null, { remark: isFull ? ` ${NO_ROOM}` : "" });
 }
 
 /** Quotes bytes for a POSIX shell, or returns null if they cannot be displayed faithfully. */

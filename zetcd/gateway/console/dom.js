@@ -1,7 +1,7 @@
 // Helpers that create all of the page's elements. Strings become text nodes, with invisible characters shown as
 // escape sequences.
 
-import { shortName, spelled } from "./bytes.js";
+import { lenient, parseName, shortName, spelled } from "./bytes.js";
 
 const SVG = new Set(["svg", "path"]);
 const LOADING_MS = 300;
@@ -73,6 +73,18 @@ export const field = (label, input) => h("label.field", h("span", label), input)
 
 export const input = (attributes) =>
   h("input", { autocomplete: "off", autocapitalize: "off", spellcheck: "false", ...attributes });
+
+/** Returns a note that shows how a field for a name is read, while it has a backslash, and a function to update it. */
+export function escapeHint(box) {
+  const element = h("p.small.soft.escapes", { "aria-live": "polite" });
+  const [slash, byte, point] = ["\\\\", "\\xNN", "\\u{N}"].map((each) => h("code", each));
+  const rules = [". Type ", slash, " for a backslash, ", byte, " for a byte, and ", point, " for a character."];
+  const update = () =>
+    fill(element, box.value.includes("\\") && ["Read as ", h("code", lenient(parseName(box.value))), rules]);
+  box.addEventListener("input", update);
+  update();
+  return { element, update };
+}
 
 export function form(selector, submit, ...children) {
   const onsubmit = (event) => {

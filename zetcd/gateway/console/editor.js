@@ -1,10 +1,10 @@
 // The form for editing a value or creating a key. Concurrent changes are merged into the user's edit.
 
-import { announce } from "./api.js";
+import { announce, timeline } from "./api.js";
 import { address, fromArray, fromText, nameOf, parseName } from "./bytes.js";
 import { change, notice, tell } from "./change.js";
 import { merge } from "./diff.js";
-import { field, fill, h, input, reveal } from "./dom.js";
+import { confirmed, escapeHint, field, fill, h, input, reveal } from "./dom.js";
 import { listed, number, size } from "./format.js";
 import { changeButton, refused, showState } from "./life.js";
 import { allowChanges } from "./session.js";
@@ -40,16 +40,15 @@ const whyNoBox = (value) =>
 
 /** Returns a file's contents as { value }, or the reason why they cannot be saved as { problem }. */
 async function contentsOf(file) {
-  const advice = "Choose another file, or edit the value";
   if (file.size > FILE_BYTES_MAX) {
     return {
-      problem: `the file is ${size(file.size)}, but no member accepts more than ${size(FILE_BYTES_MAX)}. ${advice}`,
+      problem: `the file is ${size(file.size)}, but no member accepts more than ${size(FILE_BYTES_MAX)}. Choose another file, or edit the value`,
     };
   }
   try {
     return { value: fromArray(new Uint8Array(await file.arrayBuffer())) };
   } catch {
-    return { problem: `the file could not be read. ${advice}` };
+    return { problem: "the file has changed since you chose it, or cannot be read. Choose it again" };
   }
 }
 
@@ -69,11 +68,10 @@ export class Editor {
   #meanwhile = h("div.stack");
   #preview = h("div.stack");
   #save = changeButton("Save", () => this.#submit(), "primary");
-  #cancel = changeButton("Cancel", () => this.#close());
+  #cancel = changeButton("Cancel", () => this.#discard());
   #buttons = h("div.row", this.#save, this.#cancel);
   /** The selected file, if any, as `contentsOf` returns it. It is saved instead of the text in the box. */
   #file = null;
-  #reading;
   #timer;
   /** The lines that the text in the box derives from. */
   #base;
@@ -85,6 +83,8 @@ export class Editor {
   #lease;
   /** The saves whose outcome is unknown. */
   #unanswered = [];
+  /** How many restores the tab had noticed when the editor last got an entry. */
+  restores = timeline.restores;
 
   /**
    * Creates an editor for `key`, whose last known entry is `seen`. If `key` is empty, the editor prompts for a name,
@@ -100,13 +100,14 @@ export class Editor {
     this.name = !key && input({ value: nameOf(prefix), required: true, class: "mono" });
     const rows = Math.min(18, Math.max(6, (text?.lines.length ?? 0) + 1));
     this.box = text && h("textarea", { rows, spellcheck: "false", value: text.lines.join("\n") });
-    this.chooser = input({ type: "file", onchange: () => (this.#reading = this.#readFile()) });
+    // Chromium reports a file that is chosen again as a cancellation, even if its contents have changed.
+    this.chooser = input({ type: "file", onchange: () => this.#readFile(), oncancel: () => this.#readFile() });
     if (this.box) this.box.oninput = () => this.#typed();
     this.box?.setSelectionRange(0, 0);
     this.#save.type = "submit";
     this.element = h(
       "form.stack.editor",
-      this.name && field("Key", this.name),
+      this.name && [field("Key", this.name), escapeHint(this.name).element],
       this.box ? field("Value", this.box) : h("p.soft", whyNoBox(seen.value)),
       field(this.box ? "Or from a file" : "Replace it by a file", this.chooser),
       this.#state,
@@ -121,6 +122,10 @@ export class Editor {
   get value() {
     if (this.#file || !this.box) return this.#file?.value ?? this.seen?.value ?? "";
     return fromText(this.box.value.replaceAll("\n", this.newline));
+  }
+
+  get revision() {
+    return this.seen?.revision;
   }
 
   get isChanged() {
@@ -138,6 +143,12 @@ export class Editor {
     announce("closed", { editor: this, key });
   }
 
+  async #discard() {
+    const text = h("p", "What you have entered will be lost.");
+    if (!this.isChanged || (await confirmed("Discard your edit?", text, "Discard", "Keep editing", "danger")))
+      this.#close();
+  }
+
   #dropFile() {
     if (this.#file?.problem) fill(this.#state);
     this.#file = null;
@@ -153,7 +164,7 @@ export class Editor {
   async #readFile() {
     const [file] = this.chooser.files;
     const contents = file && (await contentsOf(file));
-    if (file !== this.chooser.files[0]) return;
+    if (file !== this.chooser.files[0]) return this.#readFile();
     this.#dropFile();
     this.#file = contents;
     await this.#showPreview();
@@ -192,7 +203,7 @@ export class Editor {
 
   async #submit(overwrites = false) {
     if (!this.element.reportValidity() || !(await allowChanges())) return;
-    await this.#reading;
+    if (this.#file || this.chooser.files.length) await this.#readFile();
     if (this.#file?.problem) return this.#show(refused(this.#file.problem));
     if (overwrites) this.#included = this.seen;
     if (this.seen !== this.#included) return this.#resolve(this.#conflict);
@@ -216,7 +227,8 @@ export class Editor {
 
   /** Merges the entry into the box, keeping the `winner`'s lines at each clash. Returns the clashes, or null. */
   #merge(found, winner) {
-    const theirs = found && this.box && !this.#file && editable(found.value);
+    // Merging an older value would take the changes that a restore has lost out of the user's text too.
+    const theirs = found && !this.#conflict.isRestored && this.box && !this.#file && editable(found.value);
     const merged = theirs && merge(this.#base, this.box.value.split("\n"), theirs.lines);
     if (!merged) return null;
     const clashes = winner === "mine" ? merged.clashes : [];
@@ -231,7 +243,7 @@ export class Editor {
   async #resolve(conflict, winner = "mine") {
     const { state, text, found } = (this.#conflict = conflict);
     const before = this.#included?.value ?? null;
-    this.seen = found;
+    [this.seen, this.restores] = [found, timeline.restores];
     const clashes = this.#merge(found, winner);
     fill(
       this.#meanwhile,
@@ -242,6 +254,7 @@ export class Editor {
     const overwrite = (label) => changeButton(label, () => this.#submit(true));
     if (!found) return say("Your edit is kept.", overwrite("Create it again"));
     const over = overwrite(`Overwrite revision ${number(found.revision)}`);
+    if (conflict.isRestored) return say("Your edit is kept.", over);
     if (!clashes) return say("That change cannot be merged into your value.", over);
     if (!clashes.length) return say("That change is now merged into your text. Check it, and save again.");
     say(

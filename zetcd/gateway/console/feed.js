@@ -5,17 +5,15 @@
 // as current only if the stream has reached it, through events or progress notifications. An idle tab makes no requests,
 // so that its token expires. It keeps the stream that it has, and goes by the progress notifications alone.
 
-import { CallError, asCallError, attempt, call, listen, post } from "./api.js";
+import { CallError, asCallError, attempt, call, isRestored, lastChange, listen, post } from "./api.js";
 import { fromBase64, prefixEnd } from "./bytes.js";
-import { number } from "./format.js";
+import { number, revisionOf } from "./format.js";
 import { repeat } from "./live.js";
 import { isIdle, isLocked, session } from "./session.js";
 
 const RETRY_MS = 2000;
 // Reopen a stream that is behind and has been silent for this long. The limit then doubles, in case it was only slow.
 const SILENCE_MS = 15_000;
-// By default, a restore adds at least this much to the revision.
-const RESTORE_JUMP = 1e9;
 const INVALID_ARGUMENT = 3;
 // All tabs share six HTTP/1.1 connections to an address, and each stream holds one. The oldest streams give way.
 export const STREAMS_MAX = 4;
@@ -72,7 +70,7 @@ export class Feed {
   constructor({ key, prefix = "", from, only }, view) {
     const range = key ? { key: btoa(key) } : { key: btoa(prefix || "\0"), range_end: btoa(prefixEnd(prefix)) };
     this.request = { ...range, fragment: true, filters: ["NOPUT", "NODELETE"].filter((each) => each === only) };
-    this.first = this.#next = Number(from) || 0;
+    this.first = this.#next = revisionOf(from);
     this.view = view;
   }
 
@@ -129,20 +127,14 @@ export class Feed {
   async #check(signal) {
     if (this.#isUnwanted() || isIdle()) return;
     const [before, known] = [this.#revision, Math.max(this.#revision, this.#last?.revision ?? 0)];
-    const { header } = await call(
-      "kv/range",
-      { key: this.request.key, count_only: true },
-      { signal, needsLeader: true },
-    );
+    const { header } = await lastChange(call, fromBase64(this.request.key), signal);
     const revision = Number(header.revision);
-    const isOther = revision < known || (this.#cluster && this.#cluster !== header.cluster_id);
-    const isRestored =
-      isOther ||
-      (known > 0 && revision - known >= RESTORE_JUMP) ||
+    const isOther =
+      (known > 0 && isRestored({ cluster_id: this.#cluster, revision: known }, header)) ||
       (!this.#stream && (await this.#hasLostLast(signal)));
     if (signal.aborted || this.#isUnwanted()) return;
     [this.#cluster, this.#revision] = [header.cluster_id, revision];
-    if (isRestored) this.#startOver();
+    if (isOther) this.#startOver();
     else if (this.#skipsToNow && this.#next && this.#next <= revision) {
       this.#skip(revision + 1, `Skipped ${this.#upTo(revision)}, as you asked.`);
     }
@@ -175,7 +167,7 @@ export class Feed {
       );
       return Number(found?.version ?? 0) !== version || Number(found?.mod_revision ?? revision) !== revision;
     } catch (error) {
-      if (error.isCompacted) return false;
+      if (error.isCompacted || error.isHidden) return false;
       throw error;
     }
   }

@@ -1,10 +1,24 @@
 // Formats numbers, durations and times for display.
 
-import { h } from "./dom.js";
+import { h, input } from "./dom.js";
 
 export const UNKNOWN = "–";
 
 export const number = (value, digits = 0) => Number(value).toLocaleString("en-US", { maximumFractionDigits: digits });
+
+/** Parses a revision, also in the form that `number` gives. Returns 0 if it is not one. */
+export function revisionOf(text = "") {
+  const revision = /^[\d, ]+$/.test(text) ? Number(text.replace(/\D/g, "")) : 0;
+  return Number.isSafeInteger(revision) ? revision : 0;
+}
+
+/** Returns a field for a revision. Unlike a field for numbers, it accepts one that is copied from a page. */
+export function revisionInput(revision, placeholder = "") {
+  const box = input({ inputmode: "numeric", value: revision || "", placeholder });
+  const advice = "Enter a revision, which is a number from 1 with up to 16 digits.";
+  box.addEventListener("input", () => box.setCustomValidity(box.value && !revisionOf(box.value) ? advice : ""));
+  return box;
+}
 
 export const counted = (count, unit, isPartial = false) =>
   `${number(count)}${isPartial ? "+" : ""} ${unit}${Number(count) === 1 && !isPartial ? "" : "s"}`;

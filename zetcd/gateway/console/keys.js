@@ -1,11 +1,11 @@
 // The Keys page, which lists one level of the key hierarchy on the left and shows the selected key on the right.
 
-import { attempt, entryOf, listen, read } from "./api.js";
+import { attempt, lastChange, listen, read, timeline } from "./api.js";
 import { askPast, pastBanner } from "./asof.js";
 import { address, fromBase64, nameOf, parseName, shortName } from "./bytes.js";
-import { Region, button, command, fill, form, h, input, offerFocus, reveal } from "./dom.js";
+import { Region, button, command, escapeHint, fill, form, h, input, offerFocus, reveal } from "./dom.js";
 import { editors } from "./editor.js";
-import { counted } from "./format.js";
+import { counted, revisionOf } from "./format.js";
 import { editorView, keyView, openEditor } from "./key.js";
 import { Snapshot, repeat } from "./live.js";
 import { askSearch, dropBeginning, searchView } from "./search.js";
@@ -36,7 +36,7 @@ function placeOf({ key = "", in: within, sep = "/", rev, at, upto, find = "", de
   const withDeleted = deleted === "1";
   const isSearch = Boolean(find) || withDeleted || all === "1";
   const prefix = within ?? (isSearch ? "" : levelsOf(key, separator).at(-1)) ?? "";
-  const revision = /^\d{1,15}$/.test(rev) ? Number(rev) : 0;
+  const revision = revisionOf(rev);
   // Discard the time that the user entered when the revision changes.
   const past = (changes) => (changes && "rev" in changes ? {} : { rev: revision, at, upto });
   const kept = { in: prefix, sep: sep !== "/" && sep, find, deleted: +withDeleted, all };
@@ -100,7 +100,8 @@ async function listView(place, beginning, wanted, signal) {
     if (isFurther) offerFocus(items[0]?.firstChild);
     if (!next) return !list.children.length && h("p.empty", emptyText(place, beginning));
     if (list.children.length >= NAMES_MAX) return h("p.soft", "To see more keys, type the beginning of a name.");
-    const more = () => end.load(async () => add(await readChildren(place, beginning, next, signal)));
+    const readMore = (repeated) => readChildren(place, beginning, next, AbortSignal.any([signal, repeated]));
+    const more = () => end.load((repeated) => readMore(repeated).then(add));
     return button(children.length ? "Show more" : "Only deleted keys so far: continue", more, "link");
   }
   let page = await readChildren(place, beginning, undefined, signal);
@@ -126,15 +127,23 @@ function tools(place, box) {
   ];
 }
 
+/** Returns why a key on the screen is no longer current, or null. `now` is its revision, if it exists. */
+function outdated({ revision, restores }, now, isEdited) {
+  const advice = isEdited ? "Save overwrites no other value without asking" : "Click Refresh";
+  if (restores !== timeline.restores) return { message: `the cluster has been restored or replaced. ${advice}` };
+  return now === revision ? null : { message: `this key has been ${now ? "changed" : "deleted"}. ${advice}` };
+}
+
 class KeysPage {
   past = h("div");
   crumbs = h("nav.crumbs", { "aria-label": "Prefix" });
   tools = h("div.row");
   search = input({ type: "search", placeholder: "Begins with…", "aria-label": "Begins with", class: "mono" });
+  #hint = escapeHint(this.search);
   /** Holds the editor, apart from `detail`, so that no read can hide or disturb what the user has typed. */
   editing = h("div.stack");
   editor = null;
-  /** The key whose current value is shown, as { key, revision }, or null. */
+  /** The key whose current value is shown or edited, as { key, revision, restores }, or null. */
   #shown = null;
   back = h("a.back", "← Back to the list");
 
@@ -152,7 +161,7 @@ class KeysPage {
       clearTimeout(timer);
       timer = setTimeout(() => left.aborted || this.#typed(), TYPING_MS);
     };
-    const search = form("form", () => this.list.element.querySelector("a")?.focus(), this.search);
+    const search = form("form", () => this.list.element.querySelector("a")?.focus(), this.search, this.#hint.element);
     const top = (first, view) => h("div.row.between.dated", first, view.tools);
     const names = h("div.stack.left", top(this.crumbs, this.list), search, this.tools, this.list.element);
     const key = [top(this.back, this.detail), this.detail.freshness.warning, this.editing, this.detail.element];
@@ -193,15 +202,11 @@ class KeysPage {
   async #checkKey(signal) {
     const shown = this.#shown;
     if (!shown || isLocked() || isIdle()) return;
-    const problem = await attempt("kv/range", { key: btoa(shown.key), keys_only: true }, { signal, needsLeader: true })
-      .then(entryOf)
-      .then(
-        (now) =>
-          now?.revision !== shown.revision && {
-            message: `this key has been ${now ? "changed" : "deleted"}. Click Refresh`,
-          },
-      )
-      .catch((error) => error);
+    const problem = await lastChange(attempt, shown.key, signal).then(
+      ({ change }) =>
+        outdated(shown, Number(change?.version) ? Number(change.revision) : undefined, Boolean(this.editor)),
+      (error) => error,
+    );
     if (shown !== this.#shown) return;
     if (problem) this.detail.freshness.fail(problem);
     else this.detail.freshness.confirm();
@@ -214,6 +219,7 @@ class KeysPage {
     if (before?.link() !== place.link()) {
       if (this.typedLevel === place.prefix) dropBeginning(this.search, place.prefix.slice(before.prefix.length));
       else this.search.value = "";
+      this.#hint.update();
       this.typedLevel = null;
       fill(this.crumbs, crumbs(place));
       this.#loadList(focused).then(() => this.#revealListed(this.place.key));
@@ -293,10 +299,13 @@ class KeysPage {
     }
     this.detail.tools.hidden = !key || revision > 0 || Boolean(editor);
     this.detail.freshness.hold();
-    this.#shown = null;
+    this.#shown = editor?.key ? editor : null;
     return this.detail.load(async (signal) => {
       const note = (entry) =>
-        signal.aborted || revision || editor || (this.#shown = { key, revision: entry?.revision });
+        signal.aborted ||
+        revision ||
+        editor ||
+        (this.#shown = { key, revision: entry?.revision, restores: timeline.restores });
       if (editor && !editor.key) return null;
       return key
         ? keyView(key, revision, signal, note)

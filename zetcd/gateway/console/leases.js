@@ -2,10 +2,10 @@
 
 import { attempt, read } from "./api.js";
 import { address, fromBase64, shortName } from "./bytes.js";
-import { command, fill, form, h, input, table } from "./dom.js";
+import { command, form, h, input, patch, table } from "./dom.js";
 import { UNKNOWN, counted, duration, leaseName, number } from "./format.js";
-import { Snapshot } from "./live.js";
-import { explainer, session } from "./session.js";
+import { Snapshot, repeat } from "./live.js";
+import { explainer, isIdle, isLocked, session } from "./session.js";
 
 const PAGE_LEASES = 50;
 const KEYS_MAX = 100;
@@ -16,19 +16,33 @@ function keyLink(encoded) {
   return h("a.mono", { href: address("keys", { key }) }, shortName(key));
 }
 
-/** Returns one element per lease, each showing the remaining TTL that the leader reports. */
+/**
+ * Returns one element per lease, which counts down the time left until `signal` is aborted. A lease may be renewed, so
+ * the leader is asked again when a third of that time has passed. A lease that is alone is asked for at every poll.
+ */
 function remainingTimes(leases, signal) {
-  const cells = leases.map(() => h("span", "…"));
-  const waiting = leases.entries();
-  async function ask() {
-    for (const [place, { id }] of waiting) {
+  const times = leases.map(({ id }) => ({ id, cell: h("span", "…"), endsAt: 0, askAt: 0 }));
+  async function update(time) {
+    const { id, cell } = time;
+    if (Date.now() >= time.askAt) {
       const answer = await attempt("lease/timetolive", { ID: id }, { signal, needsLeader: true }).catch(() => null);
-      const seconds = Number(answer?.TTL ?? 0);
-      fill(cells[place], !answer ? UNKNOWN : seconds < 0 ? "expired" : duration(seconds));
+      if (!answer) return signal.aborted || patch(cell, UNKNOWN);
+      const ms = 1000 * Number(answer.TTL ?? 0);
+      time.endsAt = Date.now() + ms;
+      time.askAt = ms < 0 ? Infinity : times.length > 1 ? Date.now() + ms / 3 : 0;
     }
+    patch(cell, time.askAt === Infinity ? "expired" : duration(Math.round((time.endsAt - Date.now()) / 1000)));
   }
-  Array.from({ length: CALLS_AT_ONCE }, ask);
-  return cells;
+  async function poll() {
+    if (isLocked() || isIdle()) return;
+    const waiting = times.values();
+    async function work() {
+      for (const time of waiting) await update(time);
+    }
+    await Promise.all(Array.from({ length: CALLS_AT_ONCE }, work));
+  }
+  repeat(poll, signal);
+  return times.map(({ cell }) => cell);
 }
 
 /** Formats a lease id as a command-line argument, so that a negative id is not mistaken for a flag. */

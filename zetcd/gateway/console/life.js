@@ -7,10 +7,10 @@ const TONES = { "under way": "pending", done: "good", refused: "warn", unknown: 
 /** The buttons that wait for the current change to end, or null if there is no such change. */
 let locked = null;
 
-// A double click on a change's button counts as one click, because its second half may hit whatever has moved there.
+// A double click on a button counts as one click, because its second half may hit whatever has moved there.
 let wasButton = false;
 function dropRepeat(event) {
-  if (event.detail <= 1) wasButton = Boolean(event.target.closest(".changing, dialog button"));
+  if (event.detail <= 1) wasButton = Boolean(event.target.closest("button"));
   else if (wasButton) {
     event.preventDefault();
     event.stopPropagation();

@@ -44,7 +44,7 @@ function mode() {
     return h("span.soft", { title: 'The console setting is "read".' }, "Read only");
   }
   const label = session.isEditing ? "Changes allowed" : "Asks before changes";
-  return button(label, () => setEditing(!session.isEditing));
+  return button(label, () => setEditing(!session.isEditing), "plain.mode");
 }
 
 function user() {

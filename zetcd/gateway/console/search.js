@@ -3,7 +3,7 @@
 
 import { read } from "./api.js";
 import { fromBase64, nameOf, parseName, shortName } from "./bytes.js";
-import { Region, button, dialog, field, fill, form, h, input } from "./dom.js";
+import { Region, button, dialog, escapeHint, field, fill, form, h, input } from "./dom.js";
 import { counted, number } from "./format.js";
 import { explainer, session } from "./session.js";
 
@@ -28,6 +28,7 @@ export function askSearch({ prefix, find, withDeleted, link }, typed) {
       "form.stack",
       submit,
       field("The name contains", box),
+      escapeHint(box).element,
       h("label.check", deleted, "Also deleted keys"),
       prefix && h("p.soft", "Only below ", h("code", nameOf(prefix))),
       h("div.row.end", button("Cancel", close), h("button.primary", "Search")),
@@ -82,11 +83,11 @@ export function searchView(place, signal) {
   const state = h("div");
   const end = new Region(h("div.searched"), explainer("The search"));
   let [start, searched] = [undefined, 0];
-  async function search() {
+  async function search(stopped) {
     const wanted = list.children.length + PAGE_NAMES;
     fill(end.element, state);
     do {
-      const page = await read("zetcd/search", { ...body, start }, signal);
+      const page = await read("zetcd/search", { ...body, start }, stopped);
       list.append(...(page.keys ?? []).filter(matches).map((each) => foundItem(each, place)));
       [start, searched] = [page.next, searched + Number(page.searched ?? 0)];
       fill(state, progress(searched, page.keys_left, `Searched ${counted(searched, "key")} so far`));

@@ -1,8 +1,8 @@
 // Tracks the signed-in user, that user's permissions, and whether editing is enabled in this tab.
 
-import { announce, attempt, credentials, listen } from "./api.js";
+import { HIDDEN, announce, attempt, credentials, freshToken, listen } from "./api.js";
 import { fromBase64, nameOf, prefixEnd } from "./bytes.js";
-import { button, confirmed, dialog, field, fill, form, h, input } from "./dom.js";
+import { button, command, confirmed, dialog, field, fill, form, h, input } from "./dom.js";
 
 const EDITING_IDLE_MS = 15 * 60_000;
 // After this long without input, the tab stops using its token, because each use renews it.
@@ -23,7 +23,7 @@ export const session = {
   /** Whether a watch's stream is open. The member ends it once the user is gone, so the tab need not check. */
   isWatching: false,
 };
-// The user whose data this tab has loaded. Unlike `session.user`, only a reload clears it.
+// The user as whom this tab has loaded everything that it holds, or "" if there is no such user.
 let owner = session.user;
 credentials.token = sessionStorage.getItem("token") ?? "";
 credentials.renew = () => signIn();
@@ -69,6 +69,16 @@ function setToken(token) {
   sessionStorage.setItem("user", session.user);
 }
 
+/**
+ * Exchanges the token for a fresh one. Using a token extends it only at the gateway that handles the request. Any other
+ * gateway, and the same one after a restart, goes by the time at which the token was issued.
+ */
+export async function renewToken() {
+  const { token } = credentials;
+  const fresh = token && (await freshToken(token));
+  if (fresh && token === credentials.token) setToken(fresh);
+}
+
 /** Discards a token that the member has rejected. */
 function expire() {
   Object.assign(session, { needsUser: true, isPaused: false });
@@ -81,12 +91,15 @@ export function noteAccess(token, needsUser) {
   if (token !== credentials.token) return;
   if (needsUser) {
     if (token || !session.needsUser) expire();
-  } else if (!token && session.needsUser) {
-    // Authentication has been disabled.
-    Object.assign(session, { needsUser: false, user: "", permissions: null });
-    setToken("");
-    announce("session");
-  }
+  } else if (!token && (session.needsUser || session.user)) forgetUser();
+}
+
+/** Records that authentication has been disabled. What the tab loads from now on is not limited by anybody's roles. */
+function forgetUser() {
+  Object.assign(session, { needsUser: false, user: "", permissions: null });
+  owner = loadedAt = "";
+  setToken("");
+  announce("session");
 }
 
 // Each sign-out changes a mark that all tabs share. A tab is signed in only while the mark is the same as at its
@@ -135,12 +148,11 @@ function signInForm(close) {
     } catch (error) {
       return fill(problem, signInProblem(error));
     }
-    // Reload so that the new user cannot see data that the previous user loaded.
-    if (owner && owner !== session.user) {
+    // Reload so that the user cannot see what was loaded by another user, or without authentication.
+    if (owner !== session.user) {
       credentials.token = "";
       return location.reload();
     }
-    owner = session.user;
     await loadPermissions();
     close(true);
     announce("session");
@@ -177,7 +189,8 @@ let loadedAt = "";
 export async function loadPermissions() {
   const ask = (path, body) => attempt(path, body, { needsLeader: true, seconds: 3 });
   try {
-    const { authRevision } = await ask("auth/status", {});
+    const { enabled, authRevision } = await ask("auth/status", {});
+    if (!enabled) return forgetUser();
     if (authRevision === loadedAt) return;
     const { roles = [] } = await ask("auth/user/get", { name: session.user });
     const own = roles.includes("root") ? null : roles.map((role) => ask("auth/role/get", { role }));
@@ -232,11 +245,18 @@ function signInHint(again) {
   return hint;
 }
 
+/** Rephrases the member's error for a hidden key, so that its command can be copied. */
+function hiddenText({ message }) {
+  const [reason, revoke] = message.slice(HIDDEN.length).split(/(?=zetcdctl )/);
+  return ["This key is hidden after a recovery", reason, revoke ? [command(revoke), " "] : ". "];
+}
+
 /** Returns a function that renders a message explaining why `what` could not be loaded. */
 export const explainer = (what) => (error, again) => {
   if (error.isDenied) return h("p.empty", denial());
   if (error.isCompacted) return h("p.empty", "This revision has been compacted.");
   if (error.needsUser) return signInHint(again);
+  if (error.isHidden) return h("p.empty", hiddenText(error), button("Try again", again));
   if (/future revision/.test(error.message)) return h("p.empty", "This revision does not exist yet.");
   return h("p.empty", `${what} could not be read: ${error.message}. `, button("Try again", again));
 };

@@ -1,11 +1,11 @@
 // The Top page, which shows who has used the cluster in the last minute and suggests a limit.
 
-import { call, credentials } from "./api.js";
+import { call, listen } from "./api.js";
 import { fromBase64 } from "./bytes.js";
 import { h, keyName, patch, table } from "./dom.js";
 import { listed, number, rate, size } from "./format.js";
 import { Freshness, repeat } from "./live.js";
-import { explainer, isLocked } from "./session.js";
+import { explainer, isLocked, session } from "./session.js";
 import { stepView } from "./verdict.js";
 
 const COLUMNS = ["Calls", "Rate", "Reads", "Writes", "Received", "Sent", "Watchers", "Backlog", "Behind"];
@@ -60,13 +60,13 @@ export function topPage(left) {
   const [advice, note] = [h("div.stack.top"), h("p.small.warn")];
   const body = h("div.stack.top", numbers, advice, note);
   const freshness = new Freshness(() => freshness.mark(body));
-  // The token that lacks the root role. Do not repeat a denied request, because each one is logged.
+  // The user who lacks the root role. Do not repeat a denied request, because each one is logged.
   let denied = null;
   let hasAsked = false;
 
   async function poll() {
     // A page that is opened in a locked tab makes one request, which asks the user to sign in.
-    if (denied === credentials.token || (isLocked() && hasAsked)) return;
+    if (denied === session.user || (isLocked() && hasAsked)) return;
     hasAsked = true;
     try {
       const top = JSON.parse((await call("zetcd/top", {}, { signal: left })).top);
@@ -74,7 +74,7 @@ export function topPage(left) {
       drawAdvice(advice, note, top);
       freshness.confirm();
     } catch (error) {
-      if (error.isDenied) denied = credentials.token;
+      if (error.isDenied) denied = session.user;
       if (freshness.time && !error.isDenied) return freshness.fail(error);
       freshness.clear();
       for (const each of [advice, note]) patch(each);
@@ -82,6 +82,7 @@ export function topPage(left) {
     }
   }
 
+  listen("signed-in", () => [(denied = null), poll()], left);
   const heading = h("div.row.between", h("h1", "Top"), freshness.age);
   return { element: h("div.stack.narrow", heading, freshness.warning, body), show: repeat(poll, left) };
 }

@@ -4,7 +4,7 @@
 import { attempt, credentials, listen } from "./api.js";
 import { command, h, patch } from "./dom.js";
 import { repeat } from "./live.js";
-import { isIdle, loadPermissions, noteAccess, session, setPaused } from "./session.js";
+import { isIdle, loadPermissions, noteAccess, renewToken, session, setPaused } from "./session.js";
 
 export const TONES = { healthy: "good", warning: "warn", "at-risk": "bad", unavailable: "bad", unknown: "warn" };
 // Maps commands to their equivalent console pages.
@@ -13,6 +13,9 @@ const PAGES = new Map([
   ["zetcdctl du", ["sizes", "Sizes"]],
   ["zetcdctl top", ["top", "Top"]],
 ]);
+const ROOM_SECONDS = 3;
+// Allows for the pages that a deletion and a put add to the store, apart from the key and the value.
+const PUT_BYTES = 64 * 1024;
 const SILENT = { status: "unknown", summary: "Cannot get this member's health. This page may be out of date." };
 
 /**
@@ -41,6 +44,15 @@ export async function readOverview(since, signal, seconds) {
   }
 }
 
+/** Returns whether the store has no room for a write of this many bytes, or undefined if the member does not say. */
+export async function lacksRoom(bytes) {
+  const overview = await readOverview(Math.floor(Date.now() / 1000), null, ROOM_SECONDS).catch(() => null);
+  if (!overview) return undefined;
+  const { findings, members } = overview.verdict;
+  const isFull = ({ store_bytes: used, quota_bytes: quota }) => quota > 0 && used + bytes + PUT_BYTES >= quota;
+  return findings.some(({ code }) => code === "alarm-nospace") || members.some(isFull);
+}
+
 function bannerView({ status, summary, findings = [] }) {
   if (status === "healthy") return null;
   const text = status === "warning" ? (findings[0]?.text ?? summary) : summary;
@@ -57,7 +69,7 @@ export function verdictBanner() {
     const { verdict } = await readOverview(Math.floor(Date.now() / 1000)).catch(() => ({ verdict: SILENT }));
     if (!wasIdle) setPaused(false);
     patch(element, bannerView(verdict));
-    if (credentials.token && !wasIdle) await loadPermissions();
+    if (credentials.token && !wasIdle) await Promise.all([renewToken(), loadPermissions()]);
   }
   listen("active", repeat(check, undefined, { inBackground: true }));
   return element;

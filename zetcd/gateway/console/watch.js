@@ -2,9 +2,9 @@
 
 import { listen } from "./api.js";
 import { address, nameOf, parseName, shortName } from "./bytes.js";
-import { Region, button, field, fill, form, h, input, keyName, patch, reveal } from "./dom.js";
+import { Region, button, escapeHint, field, fill, form, h, input, keyName, patch, reveal } from "./dom.js";
 import { Feed, STREAMS_MAX } from "./feed.js";
-import { counted, number, size } from "./format.js";
+import { counted, number, revisionInput, revisionOf, size } from "./format.js";
 import { differences, entriesAround } from "./key.js";
 import { Freshness } from "./live.js";
 import { explainer } from "./session.js";
@@ -13,7 +13,11 @@ const LINES_MAX = 1000;
 const GAPS_MAX = 3;
 // Pause the watch above this rate, because the output would be too fast to read and would put load on the member.
 const FLOOD = { ms: 10_000, events: LINES_MAX, bytes: 8 * 1024 * 1024 };
-const KINDS = { all: "Puts and deletions", NODELETE: "Puts", NOPUT: "Deletions" };
+const KINDS = { all: "All changes", NODELETE: "Puts", NOPUT: "Deletions" };
+const KEPT_MAX = 5;
+
+/** The watches that were shown last, by address, so that Back returns to their lines. The latest comes last. */
+const kept = new Map();
 
 function lineView(change) {
   const { key, revision, version, bytes } = change;
@@ -65,6 +69,7 @@ class Watch {
   #lines = h("ol.lines");
   #removed = h("p.soft");
   #removedCount = 0;
+  #isPaused = false;
   #recent = { since: 0, changes: [], bytes: 0 };
   freshness = new Freshness(() => this.freshness.mark(this.#lines));
   elements = [this.freshness.warning, this.#gaps, this.#status, this.#removed, this.#lines];
@@ -75,6 +80,7 @@ class Watch {
   }
 
   start() {
+    this.#isPaused = false;
     this.#recent.since = 0;
     this.opened();
     this.feed.start();
@@ -86,11 +92,21 @@ class Watch {
     patch(this.#status, why);
   }
 
+  /** Continues where the watch was left, unless it was paused. */
+  enter() {
+    if (!this.#isPaused) this.start();
+  }
+
+  leave() {
+    if (!this.#isPaused) this.stop();
+  }
+
   #say(text, ...buttons) {
     return h("div.row.between", h("p", text), h("div.row", buttons));
   }
 
   #pause(text = "Paused. The watch will resume where it left off.", ...more) {
+    this.#isPaused = true;
     const skip = () => [this.feed.skipToNow(), this.start()];
     this.stop(
       this.#say(
@@ -159,17 +175,18 @@ class Watch {
   }
 }
 
-function watchForm({ key, prefix = "", from = "", only }, restart) {
+function watchForm({ key, prefix = "", from, only }, restart) {
   const name = input({ value: nameOf(key ?? prefix), class: "mono", placeholder: "empty for all keys" });
   const match = h("select", h("option", "Prefix"), h("option", { selected: !!key }, "One key"));
-  const start = input({ type: "number", min: 1, value: from, placeholder: "now" });
+  const start = revisionInput(revisionOf(from), "now");
   const kinds = h(
     "select",
     Object.entries(KINDS).map(([value, text]) => h("option", { value, selected: value === only }, text)),
   );
   function submit() {
     const wanted = { [match.selectedIndex ? "key" : "prefix"]: parseName(name.value) };
-    const hash = address("watch", { ...wanted, from: start.value, only: kinds.value });
+    const hash = address("watch", { ...wanted, from: revisionOf(start.value), only: kinds.value });
+    kept.delete(hash);
     if (hash === location.hash) restart();
     else location.hash = hash;
   }
@@ -181,7 +198,17 @@ function watchForm({ key, prefix = "", from = "", only }, restart) {
     field("From revision", start),
     field("Show", kinds),
     h("button.primary", "Watch"),
+    escapeHint(name).element,
   );
+}
+
+function watchOf(parameters) {
+  const hash = address("watch", parameters);
+  const watch = kept.get(hash) ?? new Watch(parameters);
+  kept.delete(hash);
+  kept.set(hash, watch);
+  if (kept.size > KEPT_MAX) kept.delete(kept.keys().next().value);
+  return watch;
 }
 
 export function watchPage(left) {
@@ -189,8 +216,8 @@ export function watchPage(left) {
   let watch = null;
   function show(parameters) {
     const hadFocus = element.contains(document.activeElement);
-    watch?.stop();
-    watch = Object.keys(parameters).length ? new Watch(parameters) : null;
+    watch?.leave();
+    watch = Object.keys(parameters).length ? watchOf(parameters) : null;
     const hint = h("p.empty", "Changes appear here as they happen, newest first. Expand one to see what changed.");
     fill(
       element,
@@ -199,9 +226,9 @@ export function watchPage(left) {
       watch ? watch.elements : hint,
     );
     if (hadFocus) element.querySelector("button").focus();
-    watch?.start();
+    watch?.enter();
   }
   listen("signed-in", () => watch?.feed.isRefused && watch.start(), left);
-  left.onabort = () => watch?.stop();
+  left.onabort = () => watch?.leave();
   return { element, show };
 }

@@ -235,7 +235,10 @@ class Endpoints:
             self._resume_probe(requested.token, self._probe(request), None)
 
     def _renewed_token(self, request: Request) -> HttpResponse:
-        token = self._member.renew_token(request.header("authorization"))
+        # The console avoids Authorization, which a reverse proxy may be using.
+        token = self._member.renew_token(
+            request.header("grpc-metadata-token") or request.header("authorization")
+        )
         if not token:
             return text_error(403, "the token is not valid or cannot be renewed\n")
         return HttpResponse(200, TEXT, token.encode(), (*NO_SNIFF, ("Cache-Control", "no-store")))
