@@ -198,6 +198,18 @@ OVERLAPPING = {
     "tests/differential/test_command_lines.py::test_generated_lines": "tests/unit/commands/zetcdctl/test_flags.py",
     f"{_REAL}/etcd_api/test_foreign_clients.py": f"{_REAL}/etcd_api/test_go_client.py",
     "tests/console/test_access.py": "tests/console/test_keys.py",
+    "tests/console/test_next_user.py::test_an_active_user": (
+        "tests/console/test_next_user.py::test_the_page_renews"
+    ),
+    "tests/console/test_proxy.py::test_an_active_user": (
+        "tests/console/test_next_user.py::test_the_page_renews"
+    ),
+    "tests/console/test_proxy.py::test_it_leaves_a_frozen_member": (
+        "tests/console/test_proxy.py::test_the_overview_moves"
+    ),
+    "tests/console/test_live.py::test_an_editor_and_a_key_say_that_the_cluster_was_restored[falling": (
+        "tests/console/test_live.py::test_a_watch_starts_over"
+    ),
     f"{_REAL}/test_cluster_faults.py::test_the_leader_is_killed_again": (
         f"{_REAL}/test_cluster_faults.py::test_each_node_is_killed"
     ),

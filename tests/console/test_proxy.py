@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import contextlib
 import json
+import signal
 import socket
 import time
 import urllib.request
@@ -12,7 +13,7 @@ from urllib.error import HTTPError
 import pytest
 from playwright.sync_api import expect
 
-from tests.console.browser import sign_in
+from tests.console.browser import sign_in, token_of
 from tests.integration.cluster import PATIENCE_SECONDS, Cluster, wait_until
 from tests.integration.zetcdctl import Control
 from tests.rig.proxy import Proxies
@@ -102,6 +103,41 @@ def test_a_watch_and_the_pages_move_to_a_member_that_serves(page, members, netwo
         expect(page.get_by_text("not confirmed by a leader")).to_have_count(0)
 
 
+@pytest.mark.usefixtures("quick_polls")
+def test_the_overview_moves_away_from_a_frozen_supervisor(page, members):
+    first, second = members.followers()
+    with proxy_at([first, second]) as (console, url):
+        page.goto(f"{url}/console/")
+        own = page.locator("td", has_text="this member")
+        expect(own).to_contain_text(first.name)
+        first.process.send_signal(signal.SIGSTOP)
+        assert console.lines(1)[0].startswith(f"Moved to {second.client_url}")
+        expect(own).to_contain_text(second.name)
+
+
+def test_it_leaves_a_frozen_member_without_a_quorum_too(members, network):
+    first, second = members.followers()
+    with proxy_at([first, second]) as (_, url):
+        network.isolate(second.name)
+        first.freeze()
+        assert member_behind(url) == second.member_id()
+
+
+def test_it_passes_over_members_without_a_console(page, tmp_path):
+    """Lone members stand in for those of one cluster, which the proxy cannot tell apart."""
+    with contextlib.ExitStack() as stack:
+        off, first, second = (
+            stack.enter_context(Cluster(tmp_path / name, size=1, extra=extra)).nodes[0]
+            for name, extra in (("off", 'console = "off"'), ("first", ""), ("second", ""))
+        )
+        with proxy_at([off, first, second]) as (console, url):
+            assert member_behind(url) == first.member_id()
+            first.kill()
+            page.goto(f"{url}/console/#/keys")
+            expect(page.get_by_text("The store is empty.")).to_be_visible()
+            assert console.lines(1)[0].startswith(f"Moved to {second.client_url}")
+
+
 def test_a_waiting_read_is_repeated_and_a_write_is_not(members):
     first, second = members.followers()
     with proxy_at([first, second]) as (_, url), Client(second.endpoint, timeout=60) as client:
@@ -148,25 +184,19 @@ def test_an_active_user_stays_signed_in_at_a_member_that_never_saw_the_token(pag
     try:
         with proxy_at([first, second]) as (_, url):
             page.goto(f"{url}/console/#/keys?key=private")
-            with page.expect_response("**/authenticate") as login:
-                sign_in(page, "root", "pw")
-            token, key = login.value.json()["token"], {"key": "cHJpdmF0ZQ=="}
+            sign_in(page, "root", "pw")
+            expect(page.locator(".value")).to_have_text("1")
+            key = {"key": "cHJpdmF0ZQ=="}
             # This one is issued later and is not used, so it shows when the first would have expired.
             unused = post(url, "auth/authenticate", {"name": "root", "password": "pw"})[1]["token"]
             expires = read_token(unused).issued_at + TOKEN_SECONDS + 2
-
-            def is_old():
-                assert post(url, "kv/range", key, token)[0] == 200
-                return time.time() > expires
-
-            wait_until(is_old, "the token is older than its lifetime")
+            wait_until(lambda: time.time() > expires, "the token is older than its lifetime")
             first.kill()
-            assert post(url, "kv/range", key, token)[0] == 200
+            assert post(url, "kv/range", key, token_of(page))[0] == 200
             page.reload()
             expect(page.locator(".value")).to_have_text("1")
             expect(page.locator(".user")).to_have_text("root")
             assert post(url, "kv/range", key, unused)[0] == 401
-            assert post(second.client_url, "kv/range", key, token)[0] == 401
     finally:
         with Client(second.endpoint, timeout=60, user="root", password="pw") as client:
             client.auth_disable()

@@ -12,7 +12,6 @@ from __future__ import annotations
 
 import asyncio
 import json
-import re
 import secrets
 from contextlib import closing, suppress
 from typing import Final
@@ -44,11 +43,6 @@ _READS: Final = frozenset(
     )
     for path in paths
 )
-_TOKEN: Final = b"grpc-metadata-token"
-_BASE64URL: Final = re.compile(rb"[\w-]+")
-_RENEWAL: Final = b"/console/token"
-#: The number of sign-ins whose tokens are renewed. Each browser tab has its own.
-_TOKENS_MAX: Final = 64
 
 
 @command("console", short_help="Serves the web console locally, using your client certificate")
@@ -75,45 +69,11 @@ def console(cli: Cli, *, port: int) -> None:
     asyncio.run(_Proxy(cli).run(port))
 
 
-class _Tokens:
-    """Exchanges the browser's tokens for fresh ones as it uses them.
-
-    Using a token extends it only at the gateway that handles the request. Any other member, and the same one after a
-    restart, goes by the time at which the token was issued.
-    """
-
-    def __init__(self, members: Members) -> None:
-        self._members = members
-        #: Maps each token that the browser has sent to its latest replacement, least recently used first.
-        self._latest: dict[bytes, bytes] = {}
-        self._used: set[bytes] = set()
-
-    def use(self, token: bytes) -> bytes:
-        """Return the token to send in place of the browser's, and have it renewed."""
-        self._latest[token] = self._latest.pop(token, token)
-        self._used.add(token)
-        if len(self._latest) > _TOKENS_MAX:
-            oldest = next(iter(self._latest))
-            del self._latest[oldest]
-            self._used.discard(oldest)
-        return self._latest[token]
-
-    async def renew_used(self) -> None:
-        """Renew the tokens that were used since the last call. An unused token is left to expire."""
-        used, self._used = self._used, set()
-        for token in used:
-            headers = [(b"authorization", self._latest.get(token, token))]
-            status, fresh = await self._members.get(self._members.current, _RENEWAL, headers)
-            if status == 200 and _BASE64URL.fullmatch(fresh) and token in self._latest:
-                self._latest[token] = fresh
-
-
 class _Proxy:
     """A local HTTP proxy that forwards console requests to a member."""
 
     def __init__(self, cli: Cli) -> None:
         self._members = Members(cli.anonymous_options())
-        self._tokens = _Tokens(self._members)
         self._prefix = f"/{secrets.token_urlsafe(16)}".encode()
         self._connections = 0
 
@@ -127,13 +87,7 @@ class _Proxy:
         emit(f"The console is at {address}/console/\nPress Ctrl-C to stop.\n".encode())
         # Avoid `serve_forever`, because it waits for open watches to finish when it is canceled.
         with closing(server):
-            await asyncio.gather(self._members.monitor(), self._renew_tokens())
-
-    async def _renew_tokens(self) -> None:
-        while True:
-            # This also wakes the loop for a Ctrl-C that arrives at a name lookup's thread.
-            await asyncio.sleep(1)
-            await self._members.until_left(self._tokens.renew_used())
+            await asyncio.gather(self._members.monitor(), _keep_waking())
 
     async def _accept(self, reader: asyncio.StreamReader, writer: asyncio.StreamWriter) -> None:
         self._connections += 1
@@ -167,8 +121,7 @@ class _Proxy:
         exchange = _Exchange(reader, writer, parser.trailing_data[0])
         for others in reversed(range(len(self._members))):
             member, streams = await self._members.connect()
-            headers = [(n, self._tokens.use(v) if n == _TOKEN else v) for n, v in request.headers]
-            relay = exchange.relay(head(request.method, target, headers, member), streams)
+            relay = exchange.relay(head(request.method, target, request.headers, member), streams)
             # A write stays with its member, which alone can tell its outcome.
             with closing(streams[1]):
                 await (self._members.until_left(relay) if is_read else relay)
@@ -213,6 +166,12 @@ class _Exchange:
                 self.body = body + data if body is not None and len(body) < READ_BYTES else None
                 upstream.write(data)
                 await upstream.drain()
+
+
+async def _keep_waking() -> None:
+    """Wake the loop for a Ctrl-C that arrives at a name lookup's thread."""
+    while True:  # noqa: ASYNC110 - there is nothing to wait for
+        await asyncio.sleep(1)
 
 
 def _refusal(status: int, text: str, kind: str = "text/plain") -> bytes:

@@ -3,13 +3,17 @@
 The proxy leaves a member that it cannot connect to. Otherwise it leaves one only by comparison: another member must
 pass a series of probes while this one passes none. An election or a lost quorum fails the probes of all members, and a
 slow link to the cluster delays them all, so neither causes a move.
+
+There are two such comparisons, because a console is also needed without a quorum. One asks whether a member *answers*:
+it has a console, and its supervisor, which supplies the overview, responds. The other asks whether it is *ready* for
+linearizable reads. The proxy moves only to a member that answers, so the two never undo each other's moves.
 """
 
 from __future__ import annotations
 
 import asyncio
 import time
-from collections.abc import Coroutine, Iterable
+from collections.abc import Awaitable, Callable, Coroutine, Iterable
 from contextlib import closing, suppress
 from typing import Final
 
@@ -23,11 +27,14 @@ from zetcd.commands.zetcdctl.exits import CtlError, Exit
 
 Streams = tuple[asyncio.StreamReader, asyncio.StreamWriter]
 Headers = Iterable[tuple[bytes, bytes]]
+Probe = Callable[[WebAddress], Awaitable[bool]]
 
 READ_BYTES: Final = 65_536
 #: Passes at a voter that can serve a linearizable read. A standby, and a cluster with an alarm, have a console too.
-_PROBE: Final = b"/readyz?exclude=standby&exclude=data_corruption"
+_READY: Final = b"/readyz?exclude=standby&exclude=data_corruption"
 _SETTINGS: Final = b"/console/settings.json"
+#: Gives a JSON object, whatever its status, if the supervisor responds.
+_VERDICT: Final = b"/health/cluster"
 #: The pause between two probes of a member.
 _PAUSE_SECONDS: Final = 1.0
 #: How many times its last response time a member gets, on top of the dial timeout, before another takes over.
@@ -47,41 +54,41 @@ class Members:
         self._tls.set_alpn_protocols(["http/1.1"])
         self.current = self._all[0]
         self._left = asyncio.Event()
-        #: How long each member took for the last probe that it passed.
-        self._response_seconds: dict[WebAddress, float] = {}
+        #: How long each member took when it last passed each probe.
+        self._response_seconds: dict[tuple[WebAddress, Probe], float] = {}
 
     def __len__(self) -> int:
         return len(self._all)
 
     async def start(self) -> None:
-        """Choose the first member that responds, so that errors appear in the terminal, not the browser."""
-        failures, advice = [], ""
+        """Choose the first member that has a console, so that errors appear in the terminal, not the browser."""
+        failures, refusal = [], None
         for member in self._all:
             try:
-                streams = await self._open(member)
+                await self._require_console(member)
             except OSError as error:
                 failures.append(_failure(member, error))
-                continue
-            status, _ = await _get(member, streams, b"/console/", (), self._seconds)
-            if status == 200:
+            except CtlError as error:
+                refusal = refusal or error
+            else:
                 self.current = member
                 return
-            if status:
-                raise CtlError(
-                    f"{member} responded with status {status}; check the console setting on that member"
-                )
-            advice = f"{member} is not responding: check the URL scheme, --cert and --key"
-        raise CtlError(advice, Exit.BAD_CONNECTION) if advice else _unreachable(failures)
+        raise refusal or _unreachable(failures)
 
     async def connect(self) -> tuple[WebAddress, Streams]:
-        """Connect to the member in use, or else move to the first one that is reachable."""
+        """Connect to the member in use, or else move to the first one that is reachable and has a console."""
         failures: dict[WebAddress, str] = {}
         while untried := [each for each in (self.current, *self._all) if each not in failures]:
             member = untried[0]
             try:
+                if member != self.current:
+                    await self._require_console(member)
                 streams = await self._open(member)
             except OSError as error:
                 failures[member] = _failure(member, error)
+                continue
+            except CtlError as error:
+                failures[member] = str(error)
                 continue
             if self.current in failures:
                 self._move(member, "cannot be reached")
@@ -90,63 +97,69 @@ class Members:
             streams[1].close()
         raise _unreachable(failures.values())
 
+    async def _require_console(self, member: WebAddress) -> None:
+        """Raise OSError if the member cannot be reached, and CtlError if it serves no console."""
+        status, _ = await _get(member, await self._open(member), _SETTINGS, self._seconds)
+        if not status:
+            advice = f"{member} is not responding: check the URL scheme, --cert and --key"
+            raise CtlError(advice, Exit.BAD_CONNECTION)
+        if status != 200:
+            raise CtlError(
+                f"{member} responded with status {status}; check the console setting on that member"
+            )
+
     async def until_left[T](self, work: Coroutine[None, None, T]) -> T | None:
         """Return the result of ``work``, or cancel it and return None if the proxy leaves its member first."""
         return await _first(work, self._wait_for(self._left))
 
-    async def get(
-        self, member: WebAddress, target: bytes, headers: Headers = ()
-    ) -> tuple[int, bytes]:
+    async def monitor(self) -> None:
+        """Probe the member in use, and the others whenever it is late. This runs until it is canceled."""
+        await asyncio.gather(
+            self._monitor(self._answers, self._answers, "hangs or has no console"),
+            self._monitor(self._is_ready, self._serves, "hangs or has no leader"),
+        )
+
+    async def _monitor(self, own: Probe, other: Probe, reason: str) -> None:
+        while len(self._all) > 1:
+            await self.until_left(self._compare(self.current, own, other, reason))
+            await asyncio.sleep(_PAUSE_SECONDS)
+
+    async def _compare(self, member: WebAddress, own: Probe, other: Probe, reason: str) -> None:
+        """Wait until ``member`` passes ``own``, or until a member that keeps passing ``other`` has taken over."""
+        seconds = self._seconds + _SLOWDOWN_MAX * self._response_seconds.get((member, own), 0.0)
+        others = [_passes_for(each, other, seconds) for each in self._all if each != member]
+        chosen = await _first(self._passes_once(member, own), *others)
+        if chosen != member == self.current:
+            self._move(chosen, reason)
+
+    async def _passes_once(self, member: WebAddress, probe: Probe) -> WebAddress:
+        while True:
+            started = time.monotonic()
+            if await probe(member):
+                # One probe that waited for an election must not slow down the next failover.
+                seconds = time.monotonic() - started
+                usual = self._response_seconds.get((member, probe), seconds)
+                self._response_seconds[member, probe] = min(seconds, 2 * usual)
+                return member
+            await asyncio.sleep(_PAUSE_SECONDS)
+
+    async def _answers(self, member: WebAddress) -> bool:
+        has_console = (await self._ask(member, _SETTINGS))[0] == 200
+        return has_console and (await self._ask(member, _VERDICT))[1].startswith(b"{")
+
+    async def _is_ready(self, member: WebAddress) -> bool:
+        return (await self._ask(member, _READY))[0] == 200
+
+    async def _serves(self, member: WebAddress) -> bool:
+        return await self._is_ready(member) and await self._answers(member)
+
+    async def _ask(self, member: WebAddress, target: bytes) -> tuple[int, bytes]:
         """Return the status and body of a short response. The status is 0 if there is no response."""
         try:
             streams = await self._open(member)
         except OSError:
             return 0, b""
-        return await _get(member, streams, target, headers, _DIALS_PER_REQUEST * self._seconds)
-
-    async def monitor(self) -> None:
-        """Probe the member in use, and the others whenever it is late. This runs until it is canceled."""
-        while len(self._all) > 1:
-            await self.until_left(self._compare(self.current))
-            await asyncio.sleep(_PAUSE_SECONDS)
-
-    async def _compare(self, member: WebAddress) -> None:
-        """Wait until ``member`` passes a probe, or until another member has taken over."""
-        seconds = self._seconds + _SLOWDOWN_MAX * self._response_seconds.get(member, 0.0)
-        others = [self._serves_for(each, seconds) for each in self._all if each != member]
-        chosen = await _first(self._serves_once(member), *others)
-        if chosen != member == self.current:
-            self._move(chosen, "hangs or has no leader")
-
-    async def _serves_once(self, member: WebAddress) -> WebAddress:
-        while not await self._probe(member):  # noqa: ASYNC110 - only polling can tell
-            await asyncio.sleep(_PAUSE_SECONDS)
-        return member
-
-    async def _serves_for(self, member: WebAddress, seconds: float) -> WebAddress:
-        """Wait until a member that has a console has passed all of its probes for ``seconds``.
-
-        Only the pauses count. A probe that had to wait for an election says nothing about the time that it took.
-        """
-        passed = 0
-        while True:
-            await asyncio.sleep(_PAUSE_SECONDS)
-            if not await self._probe(member):
-                passed = 0
-            elif passed * _PAUSE_SECONDS < seconds:
-                passed += 1
-            elif (await self.get(member, _SETTINGS))[0] == 200:
-                return member
-
-    async def _probe(self, member: WebAddress) -> bool:
-        started = time.monotonic()
-        status, _ = await self.get(member, _PROBE)
-        if status == 200:
-            # One probe that waited for an election must not slow down the next failover.
-            seconds = time.monotonic() - started
-            usual = self._response_seconds.get(member, seconds)
-            self._response_seconds[member] = min(seconds, 2 * usual)
-        return status == 200
+        return await _get(member, streams, target, _DIALS_PER_REQUEST * self._seconds)
 
     async def _open(self, member: WebAddress) -> Streams:
         tls = self._tls if member.scheme == "https" else None
@@ -166,6 +179,22 @@ class Members:
         await event.wait()
 
 
+async def _passes_for(member: WebAddress, probe: Probe, seconds: float) -> WebAddress:
+    """Wait until a member has passed all of its probes for ``seconds``.
+
+    Only the pauses count. A probe that had to wait for an election says nothing about the time that it took.
+    """
+    passed = 0
+    while True:
+        await asyncio.sleep(_PAUSE_SECONDS)
+        if not await probe(member):
+            passed = 0
+        elif passed * _PAUSE_SECONDS < seconds:
+            passed += 1
+        else:
+            return member
+
+
 async def _first[T](*works: Coroutine[None, None, T]) -> T:
     """Return the result of the coroutine that finishes first, and cancel the others."""
     tasks = [asyncio.create_task(each) for each in works]
@@ -179,12 +208,12 @@ async def _first[T](*works: Coroutine[None, None, T]) -> T:
 
 
 async def _get(
-    member: WebAddress, streams: Streams, target: bytes, headers: Headers, seconds: float
+    member: WebAddress, streams: Streams, target: bytes, seconds: float
 ) -> tuple[int, bytes]:
     reader, writer = streams
     parser, status, body = h11.Connection(h11.CLIENT), 0, b""
     with closing(writer), suppress(OSError, h11.RemoteProtocolError):
-        writer.write(head(b"GET", target, headers, member))
+        writer.write(head(b"GET", target, (), member))
         async with asyncio.timeout(seconds):
             while len(body) < READ_BYTES:
                 event = parser.next_event()
