@@ -85,6 +85,10 @@ def wait_for_history(page):
     expect(page.locator(".history h4")).to_be_visible()
 
 
+def lift_timeouts(page):
+    page.evaluate("() => { AbortSignal.timeout = () => new AbortController().signal; }")
+
+
 @contextlib.contextmanager
 def held(page, pattern):
     """Delay the page's next request that matches the pattern until the block ends."""
@@ -94,7 +98,7 @@ def held(page, pattern):
         routes.append(route)
 
     # The request must not time out, however long the block takes.
-    page.evaluate("() => { AbortSignal.timeout = () => new AbortController().signal; }")
+    lift_timeouts(page)
     page.route(pattern, hold, times=1)
     yield
     while not routes:

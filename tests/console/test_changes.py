@@ -11,7 +11,7 @@ from functools import partial
 import pytest
 from playwright.sync_api import expect
 
-from tests.console.browser import edit, expect_notice, press, url_of
+from tests.console.browser import edit, expect_notice, lift_timeouts, press, url_of
 from tests.console.clients import value_of
 from zetcd.messages.cluster import AlarmAction, AlarmRequest, AlarmResponse, AlarmType
 
@@ -297,6 +297,7 @@ def test_every_field_for_a_name_shows_how_it_reads_backslashes(page, node, clien
 def test_a_full_store_promises_no_undo(page, node, client):
     client.put(b"full", b"precious")
     page.goto(url_of(node, "keys?key=full"))
+    lift_timeouts(page)
     for name in ("Asks before changes", "Delete"):
         press(page, name)
     dialog = page.get_by_role("dialog")
