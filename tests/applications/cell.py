@@ -177,7 +177,7 @@ class Cell:
 
 
 def _state(client, revision):
-    """Return what a planned move keeps. The apiserver compacts only what is five minutes old."""
+    """Return what a planned move keeps. The apiserver compacts only what is minutes old."""
     everything = {"key": b"\0", "range_end": b"\0"}
     now = client.get(**everything)
     return {

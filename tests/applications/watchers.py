@@ -12,6 +12,8 @@ from tests.applications import judge
 from tests.applications.application import Application
 from tests.integration.etcd_api.apiserver import apiserver_in
 from tests.rig.background import Background
+from tests.waiting import PATIENCE_SECONDS
+from zetcd.client import Client
 
 _NAMESPACE = "/api/v1/namespaces/default"
 
@@ -90,7 +92,12 @@ class Kubernetes(Watching):
     prefix = "/registry/configmaps/default/"
 
     def start(self, stack):
-        flags = f"--etcd-servers=http://{self.balancer.address_for(self.name)}"
+        url = f"http://{self.balancer.address_for(self.name)}"
+        # Every copy of a cluster that is older than one compaction has this key. An apiserver panics if it vanishes.
+        with Client(url, timeout=PATIENCE_SECONDS) as client:
+            client.put(b"compact_rev_key", b"0")
+        # It should compact several times in a run.
+        flags = f"--etcd-servers={url} --etcd-compaction-interval=2m"
         clients = _Clients(self.journal)
         # The clients' calls end only with the apiserver.
         stack.push(clients)
