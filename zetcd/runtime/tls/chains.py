@@ -1,7 +1,7 @@
 """Builds the chain from a member's certificate to its CAs, for use by `zetcd.health.verdict.authorities`.
 
-Only names and signatures are checked. That is sufficient because the chain is used only to diagnose failures, never to
-accept a connection.
+Only names and signatures are checked. That is sufficient because only the member's own certificates are examined, and
+the chain never admits a connection.
 """
 
 from __future__ import annotations
@@ -20,12 +20,20 @@ from zetcd.messages.state import Chain
 _LISTED_MAX: Final = 16
 
 
-def chain_of(shown: Sequence[x509.Certificate], trusted: Sequence[x509.Certificate]) -> Chain:
-    """Build a certificate chain. Return digests of the top issuer, the trust anchors and all trusted CAs."""
+def with_issuers(
+    shown: Sequence[x509.Certificate], known: Sequence[x509.Certificate]
+) -> list[x509.Certificate]:
+    """Return the first of the ``shown`` certificates, followed by its direct and indirect issuers."""
     chain = [shown[0]]
     for certificate in chain:
-        issuers = (each for each in (*shown, *trusted) if _has_issued(each, certificate))
+        issuers = (each for each in (*shown, *known) if _has_issued(each, certificate))
         chain.extend(each for each in issuers if each not in chain)
+    return chain
+
+
+def chain_of(shown: Sequence[x509.Certificate], trusted: Sequence[x509.Certificate]) -> Chain:
+    """Build a certificate chain. Return digests of the top issuer, the trust anchors and all trusted CAs."""
+    chain = with_issuers(shown, trusted)
     anchors = {_authority_id(each) for each in chain if each in trusted}
     listed = anchors | {_authority_id(each) for each in trusted[:_LISTED_MAX]}
     return Chain(_issuer_id(chain[-1]), frozenset(anchors), frozenset(listed))

@@ -19,7 +19,7 @@ import asyncio
 import socket
 import ssl
 from contextlib import suppress
-from dataclasses import dataclass
+from dataclasses import dataclass, replace
 from functools import partial
 from typing import Final, cast
 
@@ -102,6 +102,8 @@ def _read_credentials(config: Config, earlier: CertificatePolicy | None = None) 
         offers[Channel.RAFT].insert(0, PROTOCOL)
     clients = {channel: client_side(config, security, offer) for channel, offer in offers.items()}
     policy = server.policy if server else certificate_policy(security, earlier)
+    own = (security.cert_file, security.client_cert_file)
+    policy = replace(policy, authorities=policy.authorities.sparing_issuers_of(own))
     files = certificate_files(security, "peer", has_damaged_list=policy.revocations.is_damaged)
     return _Credentials(server, clients, policy, files)
 

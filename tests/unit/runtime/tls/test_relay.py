@@ -19,7 +19,7 @@ from structlog.testing import capture_logs
 
 from tests import waiting
 from tests.certificates import Authority
-from tests.peer_security import member_certificate, peer_security
+from tests.peer_security import member_certificate, peer_security, replace_certificate
 from tests.ports import free_port
 from zetcd.config import Config, parse_config
 from zetcd.errors import PortInUse
@@ -202,6 +202,34 @@ def test_a_peer_that_is_no_longer_trusted_is_disconnected(tmp_path: Path, change
         here.close()
         there.close()
         context.term()
+
+
+@pytest.mark.parametrize("was_listed", [False, True], ids=["replaced", "half written"])
+def test_peers_of_a_removed_authority_stay_until_the_own_certificate_is_replaced(
+    tmp_path: Path, was_listed: bool
+) -> None:
+    old, new = Authority(tmp_path / "old"), Authority(tmp_path / "new")
+    own, file, kept = member_certificate(old, "own"), tmp_path / "next", new.file.read_bytes()
+    new.file.write_bytes(kept * was_listed + old.file.read_bytes())
+    context: zmq.Context[zmq.Socket[bytes]] = zmq.Context()
+    # libzmq can abort if the relay closes in the middle of a SOCKS5 request.
+    context.setsockopt(zmq.RECONNECT_IVL, -1)
+    with (
+        context,
+        closing(Member(peer_security(old, member_certificate(old)), context)) as here,
+        closing(Member(peer_security(new, own), context)) as there,
+        pushing(here, there, context) as push,
+    ):
+        push.send(b"a")
+        assert there.raft.recv() == b"a"
+        before = there.relay.certificates()
+        file.write_bytes(kept)
+        file.replace(new.file)
+        waiting.wait_until(lambda: there.relay.certificates() != before, "the CA file is read")
+        push.send(b"b")
+        assert there.raft.recv() == b"b"
+        replace_certificate(own, member_certificate(new))
+        waiting.wait_until(lambda: there.relay.facts()["connections_in"] == "0", "the peer is cut")
 
 
 def test_a_member_of_another_authority_is_refused_and_both_say_why(tmp_path: Path) -> None:
