@@ -63,7 +63,7 @@ class FailureLog:
             user = escaped(request.name.encode())
             whose = f"{user} {_host(protocol, address)}"
             self._passwords.warn(
-                "failed to authenticate", error.text, now, whose, user=user, remote_addr=address
+                "failed to authenticate", str(error), now, whose, user=user, remote_addr=address
             )
         else:
             self.refused(pending.request_id, pending.credentials, error, now)

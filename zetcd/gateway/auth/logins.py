@@ -43,6 +43,11 @@ PASSWORD_BYTES_MAX: Final = 72
 #: The maximum time that a login can wait in the queue. Logins are exempt from the normal request timeout, as in etcd,
 #: because all clients log in at once after an outage.
 LOGIN_SECONDS_MAX: Final = 60.0
+#: Depends only on the request, so it reveals nothing about the user.
+_EMPTY_LOGIN: Final = (
+    "the password is empty; give one. If the user's password is empty, log in at a member with "
+    "password-length-min = 0, and change it"
+)
 
 
 def _is_empty(password: str) -> bool:
@@ -110,7 +115,7 @@ class Logins:
         state, user = found
         if not state.is_enabled:
             raise AuthNotEnabled
-        is_refused = self._password_length_min > 0 and _is_empty(request.password)
+        is_refused = self._refuses_as_empty(request.password)
         stored = b"" if user is None or user.no_password or is_refused else user.password_hash
         timeout = min(pending.client_deadline or float("inf"), pending.started + LOGIN_SECONDS_MAX)
         pending.deadline = max(pending.deadline, timeout)
@@ -141,7 +146,7 @@ class Logins:
         request = cast(UserAddRequest | UserChangePasswordRequest, pending.request)
         if len(request.password.encode()) > PASSWORD_BYTES_MAX:
             raise PasswordTooLong
-        if self._password_length_min and _is_empty(request.password):
+        if self._refuses_as_empty(request.password):
             raise PasswordTooShort(
                 "it is empty; give one, or create a user that cannot log in with a password (--no-password, or the "
                 "option no_password). To allow empty passwords, set password-length-min = 0 on every member"
@@ -151,6 +156,9 @@ class Logins:
         stored = b"" if isinstance(request, UserAddRequest) else self._stored_hash(request.name)
         query = PasswordHash(self._next_id(), request.password, pending.deadline, stored)
         self._send_query(_PasswordRequest(pending, query, proceed))
+
+    def _refuses_as_empty(self, password: str) -> bool:
+        return self._password_length_min > 0 and _is_empty(password)
 
     def _stored_hash(self, name: str) -> bytes:
         found = self._identity.look_up(name)
@@ -186,7 +194,7 @@ class Logins:
                 raise error_of(message.error)
             if not message.is_match:
                 self.failure_count += 1
-                raise AuthFailed
+                raise AuthFailed(_EMPTY_LOGIN if self._refuses_as_empty(query.password) else "")
             self._complete_login(waiting.pending, query)
         except ZetcdError as error:
             self._replies.fail(waiting.pending, error)

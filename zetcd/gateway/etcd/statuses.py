@@ -10,7 +10,7 @@ from typing import Final
 
 import msgspec
 
-from zetcd.errors import Code, NotCapable, ZetcdError, from_wire
+from zetcd.errors import AuthFailed, Code, NotCapable, ZetcdError, from_wire
 from zetcd.gateway.transport.grpc import GrpcStatus
 from zetcd.messages.client import ErrorBody
 from zetcd.messages.codec import decoder_of
@@ -27,7 +27,7 @@ def status_of(error: ZetcdError) -> GrpcStatus:
     is_own = error.number >= _OWN_NUMBERS_FROM and error.text.startswith("zetcd:")
     if is_own and error.detail:
         return GrpcStatus(error.code, f"{error.text}: {error.detail[:_DETAIL_CHARACTERS_MAX]}")
-    if isinstance(error, NotCapable):
+    if isinstance(error, (NotCapable, AuthFailed)):
         return GrpcStatus(error.code, error.text, hint=error.detail[:_DETAIL_CHARACTERS_MAX])
     return GrpcStatus(error.code, error.text)
 

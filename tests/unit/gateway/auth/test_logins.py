@@ -18,6 +18,7 @@ from zetcd.errors import (
     ZetcdError,
 )
 from zetcd.gateway.auth.logins import LOGIN_SECONDS_MAX, Logins
+from zetcd.gateway.etcd.statuses import status_of
 from zetcd.gateway.pending import Pending
 from zetcd.messages.auth import (
     AuthenticateRequest,
@@ -159,6 +160,18 @@ def test_an_empty_password_is_neither_set_nor_accepted_unless_the_minimum_is_0(e
     for stage, compared in ((strict, b""), (lenient, HASH)):
         stage.authenticate("al", empty)
         assert stage.logins.take()[-1].password_hash == compared
+
+
+@pytest.mark.parametrize("name", ["al", "nobody"])
+@pytest.mark.parametrize("password", ["", "wrong"])
+def test_a_refused_empty_login_names_the_setting_and_keeps_etcds_text(name, password) -> None:
+    stage = LoginStage()
+    stage.authenticate(name, password)
+    stage.logins.on_password_checked(PasswordChecked(stage.logins.take()[0].request_id))
+    (error,) = stage.answers.errors
+    status = status_of(error)
+    assert status.message == AuthFailed.text
+    assert ("password-length-min = 0" in status.hint) == (not password)
 
 
 def test_a_higher_minimum_leaves_existing_passwords_valid() -> None:
