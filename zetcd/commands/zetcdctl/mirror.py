@@ -84,7 +84,8 @@ class Mirror:
             problem = f"the destination already has keys, such as {quote(found[0].key)}"
         raise CtlError(
             f"{problem}. Any that the source has deleted would stay. To resume a mirror, add the --rev that it printed "
-            "when it stopped. To copy over the existing keys, add --merge"
+            "when it stopped. If it printed none, its first copy was incomplete: delete the destination's keys and "
+            "start again. To copy over the existing keys, add --merge"
         )
 
     def copy_keys(self, is_wanted: Callable[[KeyValue], bool] = lambda _: True) -> Revision:

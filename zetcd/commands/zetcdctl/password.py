@@ -32,7 +32,9 @@ def read_new_password(user: str, *, is_interactive: bool) -> str:
     """
     password = prompt(f"Password of {user}: ") if is_interactive else _line()
     if not password:
-        raise bad_arguments("empty password")
+        raise bad_arguments(
+            "empty password: type one, or create the user with user add --no-password"
+        )
     if is_interactive and prompt(f"Type password of {user} again for confirmation: ") != password:
         raise bad_arguments("given passwords are different")
     return password
