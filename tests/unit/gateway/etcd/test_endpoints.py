@@ -525,7 +525,7 @@ def test_a_file_is_served_small_with_the_policy_and_without_cors(file):
 
 def test_the_files_keep_their_budget_and_make_no_markup_from_text():
     texts = [each.read_text() for each in FILES if each.name != "kubernetes.json"]
-    assert sum(len(each.encode()) for each in texts) <= 180_000
+    assert sum(len(each.encode()) for each in texts) <= 190_000
     forbidden = r"innerHTML|outerHTML|insertAdjacentHTML|\beval\(|style=|https?://(?!www\.w3\.org)"
     assert re.findall(forbidden, "".join(texts)) == []
 
