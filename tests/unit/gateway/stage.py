@@ -272,7 +272,7 @@ class Stage:
         self.turn()
 
     def follow(self, term: int) -> None:
-        """Announce a leader that accepts bound proposals."""
+        """Announce a leader."""
         self.step_node(LeaderInfo(term, NODE + 1, Role.FOLLOWER))
 
     def begin_term(self, term: int, *, seconds: float = 0.0, unsent_batch_id: int = 0) -> None:

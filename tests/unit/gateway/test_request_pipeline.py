@@ -386,14 +386,16 @@ def test_what_a_former_leader_may_still_relay_has_one_election_timeout(stage: St
 def test_proposals_lost_with_an_old_leader_do_not_hold_up_new_ones() -> None:
     stage = Stage(options_of(batches_inflight_max=1))
     stage.hello()
-    stage.request(PutRequest(b"a"))
+    lost = stage.request(PutRequest(b"a"))
     stage.turn()
     stage.proposals()
-    stage.step_node(LeaderInfo(TERM + 1, OTHER, Role.FOLLOWER))
+    stage.begin_term(TERM + 1)
     fresh = stage.request(PutRequest(b"b"))
+    for _ in range(2):
+        stage.turn()
+        stage.commit()
     stage.turn()
-    stage.commit()
-    stage.turn()
+    assert isinstance(stage.answer(lost), PutResponse)
     assert isinstance(stage.answer(fresh), PutResponse)
 
 

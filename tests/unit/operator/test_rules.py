@@ -390,7 +390,10 @@ def test_a_failed_restore_names_fields_of_the_spec_and_not_flags(run):
     assert "from.cluster. Either change" in run.one_pass().status["next"]
     error = "try again with --to-revision 3 | zetcd backup restore --from=/a --to-revision 3"
     run.model.change("main-restore", error=error)
-    assert "with at.revision 3. Either change" in run.one_pass().status["next"]
+    assert (
+        "with at.revision 3 (see kubectl -n prod logs main-restore). Either"
+        in run.one_pass().status["next"]
+    )
 
 
 def test_a_restore_waits_for_a_pod_that_may_still_run(run):

@@ -134,7 +134,7 @@ def test_a_password_is_a_whole_line_of_stdin(flag: str, typed: io.BytesIO) -> No
 @pytest.mark.parametrize(
     ("lines", "said"),
     [
-        (b"\n", "empty password"),
+        (b"\n", "empty password: type one, or create the user with user add --no-password"),
         (b"a\nb\n", "given passwords are different"),
         (b"\xff\n", "the password is not valid UTF-8"),
     ],
