@@ -26,6 +26,7 @@ from tests.integration.cluster import has_ended, wait_until
 from tests.ports import free_ports
 from tests.wording import mentions
 from zetcd import __version__
+from zetcd.core.archive.choice import TAKE_OVER_NAME
 
 pytestmark = [pytest.mark.charts, pytest.mark.timeout(600)]
 
@@ -519,6 +520,40 @@ def test_neither_a_copy_nor_an_empty_start_becomes_the_default(new_pods, tmp_pat
     pods.install(restore=restore, foundBeside=names, **values)
     serve_and_lose(pods, "restored")
     assert report()["reason"] == "chosen"
+
+
+@pytest.mark.parametrize("source", ["snapshot", "archive"])
+def test_a_restore_from_elsewhere_replaces_only_its_own_release(new_pods, tmp_path, source):
+    values = {"replicas": 1, "backup": BACKUP | {"every": 1, "proveEvery": ""}}
+    main, snapshot = new_pods("main", **values), tmp_path / "snapshot.db"
+    main.start(0, "restore")
+    main.run(0)
+    main.await_ready()
+    main.type("zetcdctl", "put", "key", "production")
+    main.await_archived("production")
+    main.type("zetcdctl", "snapshot", "save", snapshot)
+    main.lose(0)
+    shutil.copytree(tmp_path / "main/prod", tmp_path / "main/elsewhere")
+
+    def takes_over(pods):
+        pods.volume(0).mkdir()
+        shutil.copy(snapshot, pods.volume(0))
+        pods.start(0, "restore")
+        pods.await_prepared(0)
+        return (pods.volume(0) / "data/wal" / TAKE_OVER_NAME).exists()
+
+    restore = {"snapshot": True} if source == "snapshot" else {"archive": "elsewhere"}
+    drill = new_pods("drill", restore=restore, **values)
+    for name in ("prod", "elsewhere"):
+        (tmp_path / "drill" / name).symlink_to(tmp_path / "main" / name)
+    assert not takes_over(drill)
+
+    command = ["zetcd", "backup", "folders", tmp_path / "main/prod", "--json"]
+    (own,) = json.loads(subprocess.check_output(command, env=ENVIRONMENT))["folders"]
+    main.install(
+        restore=restore, foundBeside=[f"{own['cluster_id']}-{own['history_id']}"], **values
+    )
+    assert takes_over(main)
 
 
 def test_ephemeral_members_start_again_when_most_have_lost_their_data(new_pods):

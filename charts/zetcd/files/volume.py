@@ -26,6 +26,7 @@ from typing import NamedTuple
 
 from zetcd import __version__
 from zetcd.common.presence import exists, is_dir
+from zetcd.config.membership_id import cluster_id_of, member_id_of
 
 PAUSE_SECONDS = 3
 #: Number of checks that must find a majority of members without data. One check is not enough, because this state also
@@ -35,6 +36,8 @@ CHECKS = 10
 POINT = re.compile(
     r"--cluster [-0-9a-f]+ --to-entry \d+( --to-revision \d+)?( --bump-revision \d+)?"
 )
+#: How long a restore from elsewhere waits for a listing of `backup.to`, which it does not need in order to serve.
+LISTING_SECONDS = 30
 DATA_DIR = "--data-dir=restoring"
 RECORD = Path("/etc/zetcd/founded/served")
 
@@ -88,8 +91,20 @@ class Commands:
         result = json.loads(run([*command, "--json"], stdout=subprocess.PIPE))
         return Restored(" ".join(result["options"]), result["folder"], result["cluster_id"])
 
-    def take_over(self):
-        """Have the archiver make the restored cluster's folder the default."""
+    def take_over(self, url, cluster_id, folder):
+        """Have the archiver make the restored cluster's folder the default, unless that could displace another release.
+
+        A release with another name has another cluster id. This one may be a drill, and that one production.
+        """
+        if not folder.startswith(cluster_id):
+            listing = ("zetcd", "backup", "folders", url, "--json", "--missing-ok")
+            try:
+                folders = json_of(*listing, timeout=LISTING_SECONDS)["folders"]
+            except (Unreadable, subprocess.TimeoutExpired) as error:
+                say(f"The default folder of {url} is left as it is: {error}")
+                return
+            if any(each["cluster_id"] != cluster_id for each in folders):
+                return
         run(["zetcd", "backup", "take-over"])
 
 
@@ -132,12 +147,12 @@ class CommandsOf013:
         folder = point[0].split()[1] if point else ""
         return Restored(point[0] if point else "", folder, f"{new[1]:0>16}")
 
-    def take_over(self):
+    def take_over(self, url, cluster_id, folder):
         pass
 
 
-def json_of(*command):
-    done = subprocess.run(command, capture_output=True, text=True, check=False)
+def json_of(*command, timeout=None):
+    done = subprocess.run(command, capture_output=True, text=True, check=False, timeout=timeout)
     if done.returncode:
         raise Unreadable(done.stderr.strip() or f"exit code {done.returncode}")
     return json.loads(done.stdout)
@@ -153,6 +168,13 @@ def run(command, stdout=None):
 
 def option(command, name):
     return next((e.partition("=")[2] for e in command if e.startswith(f"--{name}=")), "")
+
+
+def new_cluster_id(command):
+    """Return the id of the cluster that a restore command creates."""
+    urls = [each.partition("=")[2] for each in option(command, "initial-cluster").split(",")]
+    token = option(command, "initial-cluster-token")
+    return f"{cluster_id_of(member_id_of([each], token) for each in urls):016x}"
 
 
 def lasting_name(folder):
@@ -195,17 +217,14 @@ class Volume:
             self.wait(lambda: not exists(Path(snapshot)) and text)
             remove("restoring")
             run(command)
-            is_copy = False
+            folder = ""
         else:
             restore = (
                 self.restore_first if self.pod == min(self.members) else self.restore_as_the_first
             )
-            restored = restore(command)
-            # A release with another name has another cluster id, and the original may still be serving.
-            is_own = restored.folder.startswith(restored.cluster_id)
-            is_copy = option(command, "from") == self.plan["archive"] and not is_own
-        if self.plan["archive"] and not is_copy:
-            self.commands.take_over()
+            folder = restore(command).folder
+        if self.plan["archive"]:
+            self.commands.take_over(self.plan["archive"], new_cluster_id(command), folder)
         self.leave_if_served()
         # Rename the directory last, so that an interrupted restore is not mistaken for valid data.
         Path("restoring").rename("data")
