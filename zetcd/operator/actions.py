@@ -113,6 +113,8 @@ class CreateJob(Action, frozen=True):
     above: int = 0
     #: Whether the user has chosen the survivor, and so accepts the loss of any entries that are damaged in its log.
     accepts_loss: bool = False
+    #: Whether the result replaces a cluster of this resource. A new resource may be a drill beside production.
+    replaces: bool = True
 
 
 class CreateCheck(Action, frozen=True):

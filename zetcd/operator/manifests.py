@@ -249,8 +249,8 @@ def job_pod(owner: Owner, order: CreateJob) -> Json:
         f"--initial-cluster-token={order.claim.incarnation}",
         *_revision_flags(order),
     ]
-    takes_over = backup and release_of(order.template.version) >= _RECORDS_CHOICES
-    replacing = ["sh", "-c", _TAKE_OVER, "sh"] if takes_over else []
+    can_take_over = backup and release_of(order.template.version) >= _RECORDS_CHOICES
+    replacing = ["sh", "-c", _TAKE_OVER, "sh"] if can_take_over and order.replaces else []
     once = ["sh", "-c", _RESTORE_ONCE, "sh", *replacing]
     if source.survivor:
         command = [

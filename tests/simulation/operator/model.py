@@ -326,7 +326,7 @@ class Model:
         else:
             code, error = self._restore(disk, order.claim, order.restore)
         if not code:
-            disk.history.takes_over = self.records_choices
+            disk.history.takes_over = self.records_choices and order.replaces
         self.change(pod.name, is_finished=True, exit_code=code, error=error)
 
     def _force(self, disk: Disk, order: str) -> tuple[int, str]:

@@ -219,18 +219,30 @@ def test_an_order_for_a_point_runs_but_not_again_after_the_next_disaster(run):
     newest = restored(run, Restore("oops", at=Point(revision=2)))
     gitops.lose_namespace(run)
     assert held(run).startswith("restore oops may be an outdated request")
-    take(run, "restore the latest state")
+    take(run, f"restore {run.model.name_in_archive(newest)}")
     assert run.model.spec.restore.source.cluster == run.model.name_in_archive(newest)
 
 
-def test_an_order_for_the_latest_state_needs_no_person_after_the_next_disaster(run):
-    gitops.lose_namespace(run)
-    restored(run, Restore("disaster"))
+def test_a_restore_of_a_running_cluster_leaves_no_choice_for_the_next_disaster(run):
+    restored(run, Restore("oops"))
     run.passes(10)
     before = run.model.served
     gitops.lose_namespace(run)
+    run.edit(restore=Restore("disaster"))
     run.settle()
     assert run.model.write().writes > before.writes
+
+
+def test_a_restore_into_a_new_resource_may_be_a_drill_and_does_not_become_the_default(run):
+    production = run.model.served
+    # The operator cannot tell this from a copy of the manifest in another namespace.
+    gitops.lose_namespace(run)
+    restored(run, Restore("drill"))
+    run.passes(10)
+    gitops.lose_namespace(run)
+    run.edit(restore=Restore("disaster"))
+    assert "No folder is the default" in held(run)
+    take(run, f"restore {run.model.name_in_archive(production)}")
 
 
 def test_an_order_for_a_replaced_folder_does_not_run_again(run):

@@ -195,18 +195,20 @@ def test_a_survivor_keeps_old_leases_only_on_request(version, accepts, has_flag)
     "source", [Source(archive="s3://a"), Source(snapshot="a.db"), Source(survivor="main-0")]
 )
 @pytest.mark.parametrize(
-    ("version", "backup", "takes_over"),
+    ("version", "backup", "replaces", "takes_over"),
     [
-        ("0.14.0", Backup("s3://b"), True),
-        ("0.14.0", None, False),
-        ("0.13.0", Backup("s3://b"), False),
+        ("0.14.0", Backup("s3://b"), True, True),
+        ("0.14.0", Backup("s3://b"), False, False),
+        ("0.14.0", None, True, False),
+        ("0.13.0", Backup("s3://b"), True, False),
     ],
 )
 def test_a_restore_job_takes_the_archive_over_if_its_image_can(
-    tmp_path, source, version, backup, takes_over
+    tmp_path, source, version, backup, replaces, takes_over
 ):
     template = replace(TEMPLATE, version=version, backup=backup)
-    pod = manifests.job_pod(OWNER, CreateJob(CLAIM, template, Restore("a", source)))
+    create = CreateJob(CLAIM, template, Restore("a", source), replaces=replaces)
+    pod = manifests.job_pod(OWNER, create)
     words = as_the_kubelet_runs_it(pod["spec"]["containers"][0])
     command = [each.replace(VOLUME_PATH, str(tmp_path)) for each in words]
     for program in ("zetcd", "zetcdutl", "sync"):

@@ -163,8 +163,8 @@ def _restore_into_new_volume(cluster: Cluster, order: Restore) -> Step:
     if claim.member_id:
         return _switch(cluster, order, f"switch to the data from restore {order.id}", [claim])
     if job is None:
-        above = _highest_revision(cluster)
-        start = CreateJob(claim, cluster.template, _with_own_archive(cluster, order), above)
+        filled, above = _with_own_archive(cluster, order), _highest_revision(cluster)
+        start = CreateJob(claim, cluster.template, filled, above, replaces=cluster.record.founded)
         return step(State.RESTORING, f"run restore {order.id} on volume {claim.name}", start)
     if job.is_terminating or not job.is_finished or job.exit_code != 0:
         return _job_status(cluster, job)
