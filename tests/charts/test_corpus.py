@@ -79,7 +79,7 @@ def stated_by_all(pod):
 
 
 def assert_upgrade(before, after):
-    assert {each for each in after if not each.endswith("-founded")} == set(before)
+    assert set(after) == set(before)
     for name in before:
         old, new = (each[name].get("spec", {}) for each in (before, after))
         assert [new.get(each) for each in FIXED] == [old.get(each) for each in FIXED], name
