@@ -178,6 +178,22 @@ def test_an_editor_and_a_key_say_that_the_cluster_was_restored(page, tmp_path, f
         expect(page.locator(".outdated")).to_be_empty()
 
 
+@pytest.mark.parametrize(
+    ("terms", "revisions", "is_restored"),
+    [(60, 5_990_000, True), (1, 5_990_000, False), (60, 10_000, False), (0, 0, False)],
+)
+def test_a_restore_soon_after_another_is_told_from_writes_and_elections(
+    page, node, terms, revisions, is_restored
+):
+    def header(term, revision):
+        return {"cluster_id": "7", "raft_term": str(term), "revision": str(revision)}
+
+    page.goto(url_of(node, "keys"))
+    headers = header(32 * 10**6, 32 * 10**11), header(32 * 10**6 + terms, 32 * 10**11 + revisions)
+    script = "async (both) => (await import('./api.js')).isRestored(...both)"
+    assert page.evaluate(script, headers) is is_restored
+
+
 def test_an_editor_says_when_its_key_has_changed(page, node, client):
     client.put(b"under/edit", b"old")
     edit(page, node, "under/edit").fill("mine")

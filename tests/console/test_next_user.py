@@ -68,6 +68,7 @@ def test_an_edit_from_before_authentication_stays_hidden_if_the_reload_is_declin
     with tab.expect_event("dialog") as asked:
         sign_in(tab, "una", "pw")
     asked.value.dismiss()
+    expect(tab.get_by_text("let the page reload")).to_be_visible()
     press(tab, "Cancel")
     expect(tab.locator("main").get_by_role("button", name="Sign in")).to_be_visible()
     assert "classified" not in tab.content()

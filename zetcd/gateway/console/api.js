@@ -11,8 +11,11 @@ const UNREACHABLE = new Set([502, 503, 504]);
 const KEY_READS = new Set(["kv/range", "zetcd/history"]);
 const NO_LEADER = "etcdserver: no leader";
 export const HIDDEN = "zetcd: a key is hidden after a recovery";
-// By default, a restore adds at least this much to the revision.
+// By default, a first restore adds at least this much to the revision.
 const RESTORE_JUMP = 1e9;
+// A later one adds a term and 100,000 revisions for each second since the one before. Elections and writes add fewer.
+const RESTORE_TERMS = 5;
+const REVISIONS_PER_TERM = 50_000;
 
 // The console's event bus. The events are `session` (the session changed), `signed-in` (a user signed in), `changed`
 // (a key was modified), `opened` and `closed` (for the editor), and `local` (whether a read was served locally).
@@ -75,7 +78,9 @@ export const asCallError = (error) =>
 /** Returns whether the cluster was restored or replaced between two linearizable reads, given their headers. */
 export function isRestored(before, after) {
   const growth = after.revision - before.revision;
-  return before.cluster_id !== after.cluster_id || growth < 0 || growth >= RESTORE_JUMP;
+  const terms = after.raft_term - before.raft_term;
+  const hasJumped = growth >= RESTORE_JUMP || (terms >= RESTORE_TERMS && growth >= terms * REVISIONS_PER_TERM);
+  return before.cluster_id !== after.cluster_id || growth < 0 || hasJumped;
 }
 
 /** The header of the tab's last linearizable read of a key, and how often those reads have shown a restore. */

@@ -55,8 +55,8 @@ export class Feed {
   /** The first revision that has not been delivered in full, and how many of its changes have been. */
   #next = 0;
   #taken = 0;
-  /** The cluster's id and revision at the last check, and the last change that was delivered. */
-  #cluster = "";
+  /** The header and the revision of the last check, and the last change that was delivered. */
+  #header = null;
   #revision = 0;
   #last = null;
   #skipsToNow = false;
@@ -130,10 +130,10 @@ export class Feed {
     const { header } = await lastChange(call, fromBase64(this.request.key), signal);
     const revision = Number(header.revision);
     const isOther =
-      (known > 0 && isRestored({ cluster_id: this.#cluster, revision: known }, header)) ||
+      (known > 0 && isRestored({ ...this.#header, revision: known }, header)) ||
       (!this.#stream && (await this.#hasLostLast(signal)));
     if (signal.aborted || this.#isUnwanted()) return;
-    [this.#cluster, this.#revision] = [header.cluster_id, revision];
+    [this.#header, this.#revision] = [header, revision];
     if (isOther) this.#startOver();
     else if (this.#skipsToNow && this.#next && this.#next <= revision) {
       this.#skip(revision + 1, `Skipped ${this.#upTo(revision)}, as you asked.`);

@@ -151,6 +151,7 @@ function signInForm(close) {
     // Reload so that the user cannot see what was loaded by another user, or without authentication.
     if (owner !== session.user) {
       credentials.token = "";
+      fill(problem, "To finish signing in, let the page reload. That discards its unsaved edit.");
       return location.reload();
     }
     await loadPermissions();
@@ -161,7 +162,7 @@ function signInForm(close) {
   return form(
     "form.stack.sign-in",
     submit,
-    before && h("p", "Your sign-in has expired or was revoked. Your input has been preserved."),
+    before && before === owner && h("p", "Your sign-in has expired or was revoked. Your input has been preserved."),
     field("User", name),
     field("Password", password),
     problem,
