@@ -39,7 +39,8 @@ def ports(tmp_path):
     """Start the README's member, and return its ports for etcd's API and for ZeroMQ."""
     etcd, native, peer = free_ports(3)
     launch = re.findall(r"`(zetcd supervise \S+)`", README)[0].split()
-    config = blocks("toml")[0].replace(':2379"', f':{etcd}"').replace(':2382"', f':{native}"')
+    config = blocks("toml")[0].replace(':2379"', f':{etcd}"')
+    config += f'listen-native-client-urls = ["tcp://127.0.0.1:{native}"]\n'
     (tmp_path / launch[-1]).write_text(f'{config}listen-peer-urls = ["tcp://127.0.0.1:{peer}"]\n')
     with MemberProcess(launch, directory=tmp_path, environment=os.environ | variables()) as member:
         try:
