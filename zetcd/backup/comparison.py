@@ -13,6 +13,7 @@ from zetcd.backup.catalog import NamedFolder, decide, exact_name, matching
 from zetcd.backup.continuity import ArchiveAhead, HistoryDiverged, LogInfo, compare
 from zetcd.backup.listing import list_ranges
 from zetcd.backup.repository import StoredArchive
+from zetcd.common.scalars import Revision
 from zetcd.core.archive.choice import Reason
 from zetcd.errors import ZetcdError, cause_of
 from zetcd.offline.candidates import Candidate, Candidates
@@ -36,7 +37,9 @@ def archive_ends(
         # A bare cluster id would select another folder once old images have begun one.
         name = exact_name(archive)
         try:
-            listing, kinship = list_ranges(archive), _kinship(archive, found, local)
+            listing = list_ranges(archive)
+            revision = max((each.last_revision for each in listing.restorable), default=0)
+            kinship = _kinship(archive, revision, found, local)
             # A choice overrules the order in which histories began, because it may go back to an older one.
             if chosen is not None and kinship in (Kinship.EARLIER, Kinship.LATER):
                 if archive is chosen:
@@ -63,7 +66,9 @@ def _chosen_beside_own(folders: Sequence[NamedFolder], found: Candidates) -> Sto
     return None
 
 
-def _kinship(archive: StoredArchive, found: Candidates, local: Candidate | None) -> Kinship:
+def _kinship(
+    archive: StoredArchive, revision: Revision, found: Candidates, local: Candidate | None
+) -> Kinship:
     record = archive.records.history()
     history = record.history_id if record else ""
     if f"{archive.cluster_id:x}" == found.cluster_id and history in ("", found.history):
@@ -71,7 +76,12 @@ def _kinship(archive: StoredArchive, found: Candidates, local: Candidate | None)
     if record is None or local is None or not found.history:
         return Kinship.UNKNOWN
     own = read_history(OSFileSystem(), local.wal_dir)
-    is_earlier = history == f"{own.parent:016x}" or record.began_ms < own.began_ms
+    # A plan passes over an earlier history, so the clock alone must not call one that. A recovery raises the revision
+    # above that of its copy, even if the clock is behind.
+    is_ahead = 0 < end_of(local).revision < revision
+    is_earlier = history == f"{own.parent:016x}" or (
+        record.began_ms < own.began_ms and not is_ahead
+    )
     return Kinship.EARLIER if is_earlier else Kinship.LATER
 
 

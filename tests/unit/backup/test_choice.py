@@ -22,6 +22,7 @@ from zetcd.core.archive.ranks import chosen_name
 from zetcd.core.archive.segment import DIGEST_AT_START, Timestamp
 from zetcd.errors import ExitCode
 from zetcd.messages.raft import EntryType, HistoryOrigin, LogEntry
+from zetcd.messages.recovery import Recoverable
 from zetcd.offline.candidates import Candidate, Candidates
 from zetcd.offline.plan import Kinship
 from zetcd.runtime.files.archive_hold import read_summary
@@ -170,6 +171,19 @@ def test_a_plan_heeds_a_folder_that_was_chosen_after_the_members_own(
     ends = archive_ends(archives_in(archive_of(place).store), found, local, pytest.fail)
     kinship = {each.label: each.kinship for each in ends}[original.name]
     assert kinship is (Kinship.LATER if is_chosen else Kinship.EARLIER)
+
+
+@pytest.mark.parametrize(("revision", "expected"), [(1, Kinship.LATER), (10**9, Kinship.EARLIER)])
+def test_a_plan_passes_over_no_higher_revision_on_the_word_of_a_clock(
+    place, original, cluster, revision, expected
+):
+    member = cluster(0xB).archive().stop()
+    member.log.name_history(0xB, HistoryOrigin.FOUNDED, began_ms=2**62)
+    kept = Recoverable(revision=revision)
+    local = Candidate("1", wal_dir=str(member.log.paths.wal_dir), recoverable=kept)
+    found = Candidates(f"{CLUSTER:x}", (local,), member.history)
+    ends = archive_ends(archives_in(archive_of(place).store), found, local, pytest.fail)
+    assert {each.label: each.kinship for each in ends}[original.name] is expected
 
 
 def test_an_archiver_asks_for_a_choice_until_it_is_made(place, original, cluster):
