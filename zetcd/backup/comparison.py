@@ -76,8 +76,8 @@ def _kinship(
     if record is None or local is None or not found.history:
         return Kinship.UNKNOWN
     own = read_history(OSFileSystem(), local.wal_dir)
-    # A plan passes over an earlier history, so the clock alone must not call one that. A recovery raises the revision
-    # above that of its copy, even if the clock is behind.
+    # A plan passes over an earlier history, so a start time alone is too little evidence. Even if the clock is behind,
+    # a recovery raises the revision above that of its copy.
     is_ahead = 0 < end_of(local).revision < revision
     is_earlier = history == f"{own.parent:016x}" or (
         record.began_ms < own.began_ms and not is_ahead

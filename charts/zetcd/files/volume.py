@@ -94,7 +94,7 @@ class Commands:
     def take_over(self, url, cluster_id, folder):
         """Have the archiver make the restored cluster's folder the default, unless that could displace another release.
 
-        A release with another name has another cluster id. This one may be a drill, and that one production.
+        A release with another name has another cluster id. This release may be a drill, and the other production.
         """
         if not folder.startswith(cluster_id):
             listing = ("zetcd", "backup", "folders", url, "--json", "--missing-ok")
