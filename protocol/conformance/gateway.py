@@ -41,6 +41,8 @@ class Connection:
         #: Received frames that are waiting for the dialogue to consume them. None means that the client disconnected.
         self.frames: asyncio.Queue[Frame | None] = asyncio.Queue()
         self.pongs: asyncio.Queue[int | None] = asyncio.Queue()
+        #: The requests for the member list, which a client sends of its own accord. None means that it disconnected.
+        self.lists: asyncio.Queue[Frame | None] = asyncio.Queue()
         self.frames_taken = 0
         #: The ids of the requests that the client has canceled.
         self.canceled: set[int] = set()
@@ -96,6 +98,8 @@ class Connection:
             self._granted.set()
         elif frame.kind == "PONG":
             self.pongs.put_nowait(frame.request_id)
+        elif frame.message == "MemberListRequest":
+            self.lists.put_nowait(frame)
         elif frame.kind == "REQ" and self.refusal:
             self.send("ERR", frame.request_id, self.refusal)
         elif frame.kind == "CANCEL":
@@ -227,6 +231,7 @@ class Gateways:
         finally:
             connection.frames.put_nowait(None)
             connection.pongs.put_nowait(None)
+            connection.lists.put_nowait(None)
             connection.cut()
 
     def _successors(self, connection: Connection) -> list[Connection]:

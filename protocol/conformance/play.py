@@ -30,6 +30,8 @@ _BURST_FRAMES: Final = 4_000
 #: to fail.
 _QUIET_SECONDS: Final = 0.2
 _REDIRECT_SECONDS: Final = 1.0
+#: How long to watch for a request for the member list that the client should not send.
+_UNASKED_SECONDS: Final = 2.5
 _WELCOME: Final = {
     "minor": 0,
     "features": FEATURES,
@@ -44,6 +46,7 @@ _WELCOME: Final = {
     "ping_interval_ms": 2000,
     "dead_after_ms": _NEVER_MS,
 }
+_STRANGER: Final = _WELCOME | {"cluster_id": "18446744073709551614"}
 
 
 class Failed(Exception):
@@ -53,8 +56,10 @@ class Failed(Exception):
 class Stage:
     """The state of a running dialogue."""
 
-    def __init__(self, driver: Driver, gateways: Gateways, timeout_ms: int) -> None:
+    def __init__(self, driver: Driver, gateways: Gateways, timeout_ms: int, own: int) -> None:
         self._driver = driver
+        #: How many of the gateways the client was given. It can only learn of the others.
+        self._own = own
         self._timeout_ms = timeout_ms
         self._gateways = gateways
         self._connection: Connection | None = None
@@ -103,11 +108,73 @@ class Stage:
             if where == "found" and connection.gateway != self._found:
                 raise Failed("the client does not move to the member that has a leader")
             connection.send("WELCOME", 0, encode("Welcome", _WELCOME | fields))
-            # Check that the client is still connected. If WELCOME arrived too late, the client has abandoned this
-            # connection and will open a new one.
-            connection.send("PING", _FIRST_PING)
-            if await connection.pongs.get() is not None or connection.frames_taken > 1:
+            if await _has_stayed(connection, hellos=1):
                 return
+
+    async def _reach(
+        self,
+        member: int,
+        tried: list[int] | None = None,
+        token: str = "",
+        strangers: tuple[int, ...] = (),
+        cuts: int = 0,
+        **fields: object,
+    ) -> None:
+        """Accept a session at one member, while all others fail."""
+        failed: list[int] = []
+        welcome = encode("Welcome", _WELCOME | fields)
+        while True:
+            connection = await self._hello(token)
+            if connection.gateway in strangers:
+                connection.send("WELCOME", 0, encode("Welcome", _STRANGER))
+                await _expect_nothing(connection, "another cluster")
+            if connection.gateway != member or failed.count(member) < cuts:
+                failed.append(connection.gateway)
+                connection.cut()
+                continue
+            if tried is not None and set(failed) != set(tried):
+                raise Failed(f"the client tries {failed} before member {member}")
+            tried = None
+            connection.send("WELCOME", 0, welcome)
+            greets_again = bool(token) and member >= self._own
+            if greets_again and (hello := await connection.frames.get()):
+                if hello.kind != "HELLO" or hello.fields["token"] != token:
+                    raise Failed(f"expected HELLO with the token, the client sends {hello}")
+                connection.send("WELCOME", 0, welcome)
+            if await _has_stayed(connection, hellos=1 + greets_again):
+                return
+
+    async def _list(
+        self, members: list[int | str], learners: tuple[int, ...] = (), error: str = ""
+    ) -> None:
+        """Answer the client's next request for the member list."""
+        frame = await self._session.lists.get()
+        if frame is None:
+            raise Failed(self._gateways.failure or "the client has left")
+        if not frame.fields["linearizable"]:
+            raise Failed("the client would accept an outdated member list")
+        if error:
+            self._session.send("ERR", frame.request_id, _error(error))
+            return
+        endpoints = self._gateways.endpoints
+        ports = [each.rpartition(":")[2] for each in endpoints]
+        listed = [
+            {
+                "id": number + 1,
+                "native_urls": [endpoints[each] if isinstance(each, int) else each.format(*ports)],
+                "is_learner": each in learners,
+            }
+            for number, each in enumerate(members)
+        ]
+        fields = {"header": {"revision": 7, "raft_term": 2}, "members": listed}
+        self._session.send("RES", frame.request_id, encode("MemberListResponse", fields))
+        await self._ping(_FIRST_PING)
+
+    async def _unasked(self, _: object) -> None:
+        await asyncio.sleep(_UNASKED_SECONDS)
+        await self._ping(_FIRST_PING)
+        if not self._session.lists.empty():
+            raise Failed("the client asks for the member list")
 
     async def _hello(self, token: str = "") -> Connection:
         """Wait for the next connection on which the client sends HELLO."""
@@ -119,6 +186,8 @@ class Stage:
                 raise Failed(self._gateways.failure)
         if hello.kind != "HELLO" or 0 not in hello.fields["minors"]:
             raise Failed(f"a session begins with {hello}")
+        if self._session.gateway >= self._own:
+            token = ""
         if hello.fields["token"] != token:
             raise Failed(f"HELLO has the token {hello.fields['token']!r}, not {token!r}")
         self._features = hello.fields["features"]
@@ -267,10 +336,9 @@ class Stage:
                 connection.cut()
             elif answer != "silence":
                 features = [*FEATURES, "leaderless"] if answer == "leaderless" else FEATURES
-                connection.send("WELCOME", 0, encode("Welcome", _WELCOME | {"features": features}))
-            while frame := await connection.frames.get():
-                if frame.kind != "GOAWAY":
-                    raise Failed(f"a search sends {frame}")
+                welcome = _STRANGER if answer == "stranger" else _WELCOME
+                connection.send("WELCOME", 0, encode("Welcome", welcome | {"features": features}))
+            await _expect_nothing(connection, "a member that it only greets")
             self._found = connection.gateway
         self._connection, self._features = session, requested
 
@@ -322,6 +390,20 @@ class Stage:
         self._session.cut()
 
 
+async def _has_stayed(connection: Connection, hellos: int) -> bool:
+    """Return whether the client took the session. If WELCOME arrived too late, it opens another connection."""
+    connection.send("PING", _FIRST_PING)
+    return await connection.pongs.get() is not None or connection.frames_taken > hellos
+
+
+async def _expect_nothing(connection: Connection, whom: str) -> None:
+    """Wait until the client disconnects, which it must do without a request or another HELLO."""
+    for frames in (connection.frames, connection.lists):
+        while frame := await frames.get():
+            if frame.kind != "GOAWAY":
+                raise Failed(f"the client sends {frame} to {whom}")
+
+
 def _event(revision: int) -> dict[str, object]:
     """Return the fields of a watch response with one event."""
     kv = {"key": "a", "create_revision": 1, "mod_revision": revision, "value": "v"}
@@ -363,12 +445,13 @@ async def play(dialogue: dict[str, Any], driver: Driver) -> str:
     gateways = Gateways()
     await gateways.start(dialogue.get("members", 2))
     options = {"timeout_ms": _NEVER_MS, **dialogue.get("open", {})}
-    stage = Stage(driver, gateways, options["timeout_ms"])
+    own = gateways.endpoints[: dialogue.get("own")]
+    stage = Stage(driver, gateways, options["timeout_ms"], len(own))
     step: dict[str, Any] = {}
     try:
         async with asyncio.timeout(_patience(driver)):
             step = {"client": "open"}
-            opened = await driver.tell("open", endpoints=gateways.endpoints, **options)
+            opened = await driver.tell("open", endpoints=own, **options)
             if "ok" not in opened:
                 raise Failed(f"the client says {json.dumps(opened)}")
         for step in dialogue["steps"]:
