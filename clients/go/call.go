@@ -268,10 +268,13 @@ func (s *session) send(ctx context.Context, a *call) error {
 	if !a.isRepeatable {
 		s.mutations++
 	}
-	// Round up, because 0 would mean no deadline.
-	ms := min((remaining+time.Millisecond-1)/time.Millisecond, maxDeadlineMS)
-	s.appendFrame(frameHeader{frameReq, a.id, uint32(ms)}, a.body)
+	s.appendFrame(frameHeader{frameReq, a.id, deadlineMS(remaining)}, a.body)
 	return nil
+}
+
+// deadlineMS converts a request's remaining time for its header. It rounds up, because 0 would mean no deadline.
+func deadlineMS(remaining time.Duration) uint32 {
+	return uint32(min((remaining+time.Millisecond-1)/time.Millisecond, maxDeadlineMS))
 }
 
 // cancel abandons a request whose context is done. It returns false if the response has already arrived.

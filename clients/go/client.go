@@ -33,6 +33,9 @@ type Config struct {
 	// Endpoints lists the members' native URLs, as tcp://host:port or host:port. They are tried in round-robin order,
 	// starting with the first. If nil, it defaults to [DefaultEndpoint]. An empty list is refused.
 	Endpoints []string
+	// FollowMembers makes the client learn the members' URLs, and turn to them when none of Endpoints serves. If nil, it
+	// is true for a client with several endpoints. Set it with new(true) or new(false).
+	FollowMembers *bool
 	// Timeout limits the total duration of a call, including retries, if its context has no deadline. If zero, it
 	// defaults to 5 seconds.
 	Timeout time.Duration
@@ -85,6 +88,8 @@ func New(config Config) (*Client, error) {
 		return nil, err
 	}
 	config.Endpoints = endpoints
+	setDefault(&config.FollowMembers, new(len(endpoints) > 1))
+	config.FollowMembers = new(*config.FollowMembers) // The caller may reuse its variable.
 	setDefault(&config.Timeout, defaultTimeout)
 	setDefault(&config.ConnectTimeout, defaultConnectTimeout)
 	if err := cmp.Or(
@@ -100,7 +105,8 @@ func New(config Config) (*Client, error) {
 	setDefault(&config.Name, "zetcd-go")
 	setDefault(&config.Logger, slog.New(slog.DiscardHandler))
 	c := &Client{
-		config: config, dialer: newDialer(len(endpoints)), watches: map[*Watch]struct{}{}, leases: map[int64]*Lease{},
+		config: config, dialer: newDialer(endpoints, config.Security != nil),
+		watches: map[*Watch]struct{}{}, leases: map[int64]*Lease{},
 	}
 	c.life, c.end = context.WithCancel(context.Background())
 	return c, nil
@@ -134,19 +140,23 @@ func parseEndpoints(endpoints []string) ([]string, error) {
 		if !hasScheme {
 			scheme, address = "tcp", each
 		}
-		host, port, err := net.SplitHostPort(address)
-		if err != nil { // The port is missing, or something else is wrong.
-			host, port, err = net.SplitHostPort(address + ":" + defaultPort)
+		if _, _, err := net.SplitHostPort(address); err != nil { // The port is missing, or something else is wrong.
+			address += ":" + defaultPort
 		}
-		number, portErr := strconv.ParseUint(port, 10, 16)
-		if err != nil || portErr != nil || scheme != "tcp" || host == "" || number == 0 {
+		if scheme != "tcp" || !isHostPort(address) {
 			return nil, invalid("endpoint %q is not tcp://host:port", each)
 		}
-		if address = net.JoinHostPort(host, port); !slices.Contains(found, address) {
+		if !slices.Contains(found, address) {
 			found = append(found, address)
 		}
 	}
 	return found, nil
+}
+
+func isHostPort(address string) bool {
+	host, port, err := net.SplitHostPort(address)
+	number, portErr := strconv.ParseUint(port, 10, 16)
+	return err == nil && portErr == nil && host != "" && number != 0
 }
 
 // Close closes the session and cancels all calls and watches. Writes that have not been fenced yet may still be

@@ -3,6 +3,7 @@ package zetcd
 import (
 	"context"
 	"errors"
+	"maps"
 	"math/rand/v2"
 	"slices"
 	"strings"
@@ -33,64 +34,116 @@ type dialer struct {
 	verdict  error
 	verdicts int
 
-	position int // of the next member to try
-	failures int // in a row, without an answer between them
-	notUntil time.Time
-	members  []memberState
-	lastErr  error
+	membership
+	// round holds the preferred addresses that this round has not tried yet. Its spare follows if isSpareDue is true.
+	round      []string
+	isSpareDue bool
+	left       string // the address of the last session
+	failures   int    // in a row, without an answer between them
+	notUntil   time.Time
+	// pauses holds the time until which a member asked to be left alone, and refusals why it will never have this client.
+	pauses   map[string]time.Time
+	refusals map[string]error
+	// lastErr is what a call that finds no session reports.
+	lastErr            error
+	isLastErrPreferred bool
 	// hasServed is true once a session has been established, which shows that the endpoints and keys were valid.
 	hasServed bool
 }
 
-// memberState holds the dialer's state for one endpoint.
-type memberState struct {
-	notUntil time.Time // it asked to be left alone until then
-	refusal  error     // why it will never have this client
-}
-
-func newDialer(members int) dialer {
-	return dialer{changed: make(chan struct{}), members: make([]memberState, members)}
+func newDialer(own []string, isEncrypted bool) dialer {
+	return dialer{
+		changed: make(chan struct{}), membership: newMembership(own, isEncrypted),
+		pauses: map[string]time.Time{}, refusals: map[string]error{},
+	}
 }
 
 // next returns the next member to try and how long to wait before connecting.
-func (d *dialer) next(now time.Time) (int, time.Duration) {
-	chosen := d.position % len(d.members)
-	for i := range d.members {
-		candidate := (d.position + i) % len(d.members)
-		if !d.members[candidate].notUntil.After(now) {
-			chosen = candidate
-			break
-		}
-		if d.members[candidate].notUntil.Before(d.members[chosen].notUntil) {
-			chosen = candidate
-		}
+func (d *dialer) next(now time.Time) (string, time.Duration) {
+	waitFor := func(address string) time.Duration { return max(d.pauses[address].Sub(now), 0) }
+	shortest := waitFor(d.preferred[0])
+	for _, each := range d.all() {
+		shortest = min(shortest, waitFor(each))
 	}
-	d.position = chosen
-	pause := max(d.notUntil.Sub(now), d.members[chosen].notUntil.Sub(now), 0)
-	if rounds := d.failures / len(d.members); rounds > 0 {
-		pause = max(pause, backoff(reconnectPause, reconnectPauseMax, rounds-1))
+	address := d.take()
+	for waitFor(address) > shortest+goawaySpread { // Pass over a member that asked for time.
+		address = d.take()
 	}
-	return chosen, pause
+	pause := max(d.notUntil.Sub(now), waitFor(address))
+	if length := len(d.preferred) + min(len(d.spares), 1); d.failures > 0 && d.failures%length == 0 {
+		pause = max(pause, backoff(reconnectPause, reconnectPauseMax, d.failures/length-1))
+	}
+	return address, pause
 }
 
+// take returns the round's next address, and begins another round if necessary.
+func (d *dialer) take() string {
+	if len(d.round) == 0 && d.isSpareDue {
+		d.isSpareDue = false
+		if spare, ok := d.takeSpare(); ok {
+			return spare
+		}
+	}
+	if len(d.round) == 0 {
+		d.round, d.isSpareDue = d.inTurn(d.left), true
+	}
+	address := d.round[0]
+	d.round = d.round[1:]
+	return address
+}
+
+// served records an answer. A session without one does not end the round, so that the spares get their turn.
+func (d *dialer) served() {
+	d.failures = 0
+	d.endRound()
+}
+
+func (d *dialer) endRound() { d.round, d.isSpareDue = nil, false }
+
 // failed records that a connection attempt failed or that a connection was lost.
-func (d *dialer) failed(err error, moves bool) {
-	d.lastErr = err
+func (d *dialer) failed(address string, err error, moves bool) {
+	d.explain(address, err)
 	d.failures++
-	if moves {
-		d.position++
+	if !moves {
+		d.round = slices.Insert(d.round, 0, address)
+	}
+}
+
+// explain records why there is no session. The error of a spare does not replace that of a preferred address.
+func (d *dialer) explain(address string, err error) {
+	if isPreferred := d.isPreferred(address); isPreferred || !d.isLastErrPreferred {
+		d.lastErr, d.isLastErrPreferred = err, isPreferred
 	}
 }
 
 // choose makes a member the next one, without a backoff, once the end of the current session is recorded by failed.
-func (d *dialer) choose(member int) {
-	d.position, d.failures = member-1, -1
+func (d *dialer) choose(address string) {
+	d.round, d.isSpareDue, d.failures = []string{address}, false, -1
 }
 
-func (d *dialer) forgetRefusals() {
-	for i := range d.members {
-		d.members[i].refusal = nil
+// learn takes a member list, and forgets the addresses that are gone.
+func (d *dialer) learn(source string, clusterID uint64, members []Member, now time.Time) {
+	d.membership.learn(source, clusterID, members, now)
+	d.endRound()
+	known := d.all()
+	maps.DeleteFunc(d.pauses, func(address string, _ time.Time) bool { return !slices.Contains(known, address) })
+}
+
+// finalRefusal records a failed attempt's error. It returns a refusal if no member will ever accept the client.
+func (d *dialer) finalRefusal(address string, err error) error {
+	if refusal, ok := errors.AsType[*Error](err); ok && refusal.retry == RetryNever {
+		d.refusals[address] = err
 	}
+	if slices.ContainsFunc(d.preferred, func(each string) bool { return d.refusals[each] == nil }) {
+		return nil
+	}
+	if len(d.spares) == 0 {
+		return d.refusals[address]
+	}
+	if d.isPreferred(address) {
+		return nil // The round's spare has not failed yet.
+	}
+	return d.refusals[d.preferred[0]]
 }
 
 // backoff returns a delay that doubles with each attempt. Half of the delay is random jitter.
@@ -156,7 +209,7 @@ func (c *Client) wakeWaiting() {
 func (c *Client) failWaiting(err error) {
 	c.dialer.verdict = err
 	c.dialer.verdicts++
-	c.dialer.forgetRefusals()
+	clear(c.dialer.refusals)
 	for w := range c.watches {
 		w.fail(err)
 	}
@@ -178,11 +231,11 @@ func (c *Client) connect() {
 	defer c.mu.Unlock()
 	defer func() { c.dialer.isRunning = false }()
 	for !c.closed && c.isWanted() {
-		member, pause := c.dialer.next(time.Now())
+		address, pause := c.dialer.next(time.Now())
 		token := c.token
 		c.mu.Unlock()
 		sleep(c.life, pause)
-		s, err := c.open(member, token)
+		s, err := c.open(address, token)
 		c.mu.Lock()
 		if err == nil && c.closed {
 			s.finish(failure(ErrClosed, codeUnavailable, RetrySafe), false)
@@ -191,7 +244,7 @@ func (c *Client) connect() {
 			err = s.err // It may have ended already.
 		}
 		if err != nil {
-			if c.notOpened(member, err) {
+			if c.notOpened(address, err) {
 				return
 			}
 			continue
@@ -205,22 +258,26 @@ func (c *Client) connect() {
 func (c *Client) opened(s *session) {
 	c.session = s
 	c.current.Store(s)
-	c.dialer.hasServed = true
-	c.dialer.forgetRefusals()
+	c.dialer.hasServed, c.dialer.left, c.dialer.isLastErrPreferred = true, s.address, false
+	clear(c.dialer.refusals)
 	c.fences.isAvailable = len(s.limits.FenceSecret) > 0 && slices.Contains(s.limits.Features, featureFence)
-	c.config.Logger.Info("session opened", "endpoint", c.config.Endpoints[s.member], "fence", c.fences.isAvailable)
+	c.config.Logger.Info("session opened", "endpoint", s.address, "fence", c.fences.isAvailable)
 	for w := range c.watches {
 		w.openIfDue()
+	}
+	if *c.config.FollowMembers {
+		first := c.dialer.firstAsk(s.address)
+		c.workers.Go(func() { s.followMembers(first) })
 	}
 	c.wakeWaiting()
 }
 
 // notOpened records a failure to open a session with a member. If no member will ever accept the client, it fails
 // all waiting calls and returns true.
-func (c *Client) notOpened(member int, err error) bool {
-	c.dialer.failed(err, !errors.Is(err, ErrSessionExpired))
+func (c *Client) notOpened(address string, err error) bool {
+	c.dialer.failed(address, err, !errors.Is(err, ErrSessionExpired))
 	if !c.closed {
-		c.config.Logger.Warn("connection failed", "endpoint", c.config.Endpoints[member], "error", err)
+		c.config.Logger.Warn("connection failed", "endpoint", address, "error", err)
 	}
 	if isAboutLogin(err) {
 		c.token = ""
@@ -229,18 +286,11 @@ func (c *Client) notOpened(member int, err error) bool {
 		c.failWaiting(login.cause) // The members agree on passwords.
 		return true
 	}
-	refusal, ok := errors.AsType[*Error](err)
-	if !ok || refusal.retry != RetryNever {
-		return false
+	refusal := c.dialer.finalRefusal(address, err)
+	if refusal != nil {
+		c.failWaiting(refusal)
 	}
-	c.dialer.members[member].refusal = err
-	for _, each := range c.dialer.members {
-		if each.refusal == nil {
-			return false
-		}
-	}
-	c.failWaiting(err)
-	return true
+	return refusal != nil
 }
 
 // loginError indicates that the cluster rejected the user's credentials.

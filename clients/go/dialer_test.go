@@ -2,34 +2,69 @@ package zetcd
 
 import (
 	"errors"
+	"strings"
 	"testing"
 	"time"
 )
 
-func TestMembersAreTriedInTurn(t *testing.T) {
-	now := time.Now()
-	d := newDialer(3)
-	for _, want := range []int{0, 1, 2} {
-		if member, pause := d.next(now); member != want || pause != 0 {
-			t.Errorf("member %d after %v, instead of %d at once", member, pause, want)
+// attempts lets the dialer's next attempts fail, and returns their addresses. A "." marks a pause.
+func attempts(d *dialer, count int) string {
+	var found []string
+	for range count {
+		address, pause := d.next(time.Time{})
+		if pause > 0 {
+			found = append(found, ".")
 		}
-		d.failed(errors.New("gone"), true)
+		found = append(found, address)
+		d.failed(address, errors.New(address), true)
 	}
-	if member, pause := d.next(now); member != 0 || pause < reconnectPause/2 || pause > reconnectPause {
-		t.Errorf("after a round: member %d after %v", member, pause)
+	return strings.ReplaceAll(strings.Join(found, " "), ":1", "")
+}
+
+func TestEachRoundTriesThePreferredMembersAndOneSpare(t *testing.T) {
+	d := newDialer(addresses("a b"), false)
+	if got := attempts(&d, 5); got != "a b . a b . a" {
+		t.Errorf("without a list: %s", got)
+	}
+	d.left = "a:1"
+	d.served()
+	d.learn("a:1", 0, voters("c d"), time.Time{})
+	if got := attempts(&d, 9); got != "b a c . b a d . b a c" {
+		t.Errorf("with a list: %s", got)
+	}
+	if d.lastErr.Error() != "a:1" {
+		t.Errorf("a call's error names %v", d.lastErr)
 	}
 }
 
 func TestAMemberThatAskedForTimeComesLast(t *testing.T) {
 	now := time.Now()
-	d := newDialer(2)
-	d.members[0].notUntil = now.Add(time.Hour)
-	if member, pause := d.next(now); member != 1 || pause != 0 {
-		t.Errorf("member %d after %v", member, pause)
+	d := newDialer(addresses("a b"), false)
+	d.pauses["a:1"] = now.Add(time.Hour)
+	if address, pause := d.next(now); address != "b:1" || pause != 0 {
+		t.Errorf("%s after %v", address, pause)
 	}
-	d.members[1].notUntil = now.Add(time.Minute)
-	if member, pause := d.next(now); member != 1 || pause != time.Minute {
-		t.Errorf("member %d after %v", member, pause)
+	d.pauses["b:1"] = now.Add(time.Minute)
+	if address, pause := d.next(now); address != "b:1" || pause != time.Minute {
+		t.Errorf("%s after %v", address, pause)
+	}
+	d.pauses["gone:1"] = now
+	d.learn("a:1", 0, voters("c"), now)
+	if address, pause := d.next(now); address != "c:1" || pause != 0 || len(d.pauses) != 2 {
+		t.Errorf("%s after %v, with the pauses %v", address, pause, d.pauses)
+	}
+}
+
+func TestRefusalsAreFinalOnceTheSpareHasFailedToo(t *testing.T) {
+	d := newDialer(addresses("a b"), false)
+	d.learn("a:1", 0, voters("c"), time.Time{})
+	for _, each := range addresses("a c b") {
+		if err := d.finalRefusal(each, ErrUnsupportedVersion); err != nil {
+			t.Errorf("calls fail after %s with %v", each, err)
+		}
+	}
+	if err := d.finalRefusal("c:1", errors.New("gone")); !errors.Is(err, ErrUnsupportedVersion) {
+		t.Errorf("calls fail with %v", err)
 	}
 }
 

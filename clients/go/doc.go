@@ -23,6 +23,7 @@
 // # Files
 //
 //	client, dialer      configuration; which member comes next
+//	membership, listing which addresses the client uses; how it learns new ones
 //	handshake           from a TCP connection to a session
 //	session, pulse      one connection to one member; whether both sides live
 //	call                one request, until it has its answer

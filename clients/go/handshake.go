@@ -6,21 +6,22 @@ import (
 	"fmt"
 	"net"
 	"runtime/debug"
+	"slices"
+	"time"
 
 	"zetcd/internal/zmtp"
 )
 
 // reach connects to a member and returns its WELCOME.
-func (c *Client) reach(member int, token string) (*zmtp.Conn, *welcome, error) {
+func (c *Client) reach(address string, token string) (*zmtp.Conn, *welcome, error) {
 	ctx, cancel := context.WithTimeout(c.life, c.config.ConnectTimeout)
 	defer cancel()
-	address := c.config.Endpoints[member]
 	peer, err := c.dial(ctx, address)
 	if err != nil {
 		return nil, nil, c.notWelcome(address, err)
 	}
 	stop := context.AfterFunc(ctx, func() { _ = peer.Close() })
-	limits, err := c.greet(peer, token)
+	limits, err := c.introduce(peer, address, token)
 	if !stop() && err != nil {
 		err = fmt.Errorf("no answer within %v", c.config.ConnectTimeout)
 	}
@@ -32,17 +33,16 @@ func (c *Client) reach(member int, token string) (*zmtp.Conn, *welcome, error) {
 }
 
 // open establishes a session with a member and logs in if necessary.
-func (c *Client) open(member int, token string) (*session, error) {
-	peer, limits, err := c.reach(member, token)
+func (c *Client) open(address string, token string) (*session, error) {
+	peer, limits, err := c.reach(address, token)
 	if err != nil {
 		return nil, err
 	}
-	s := c.newSession(member, peer, limits)
+	s := c.newSession(address, peer, limits)
 	c.mu.Lock()
 	needsLogin := c.config.Username != "" && token == ""
 	if needsLogin { // A waiting call may time out before the login does.
-		c.dialer.lastErr = fmt.Errorf("%s is running, but has not answered the login, which needs a quorum",
-			c.config.Endpoints[member])
+		c.dialer.explain(address, fmt.Errorf("%s is running, but has not answered the login, which needs a quorum", address))
 	}
 	c.mu.Unlock()
 	if needsLogin {
@@ -53,7 +53,7 @@ func (c *Client) open(member int, token string) (*session, error) {
 			if !CanRetry(err) && !MayHaveHappened(err) {
 				return nil, &loginError{err}
 			}
-			return nil, failure(ErrNotConnected, codeUnavailable, RetrySafe, c.config.Endpoints[member], err.Error())
+			return nil, failure(ErrNotConnected, codeUnavailable, RetrySafe, address, err.Error())
 		}
 	}
 	return s, nil
@@ -108,6 +108,25 @@ func (c *Client) notWelcome(address string, err error) error {
 		}
 	}
 	return found
+}
+
+// introduce greets a member. One at a learned address gets the token only after it has shown the cluster's id.
+func (c *Client) introduce(peer *zmtp.Conn, address, token string) (*welcome, error) {
+	if token != "" && !slices.Contains(c.config.Endpoints, address) {
+		if _, err := c.introduce(peer, address, ""); err != nil {
+			return nil, err
+		}
+	}
+	found, err := c.greet(peer, token)
+	if err != nil {
+		return nil, err
+	}
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	if !c.dialer.welcomed(address, found.ClusterID, time.Now()) {
+		return nil, fmt.Errorf("it belongs to cluster %x, not to %x", found.ClusterID, c.dialer.clusterID)
+	}
+	return found, nil
 }
 
 // greet sends HELLO and returns the member's WELCOME.

@@ -31,19 +31,20 @@ func (s *session) search() {
 }
 
 // findLeader greets the other members in turn, and returns the first that has a leader.
-func (s *session) findLeader() (int, bool) {
-	count := len(s.client.config.Endpoints)
-	for offset := 1; offset < count; offset++ {
+func (s *session) findLeader() (string, bool) {
+	s.client.mu.Lock()
+	others := s.client.dialer.others(s.address)
+	s.client.mu.Unlock()
+	for _, address := range others {
 		if s.hasEnded() {
-			return 0, false
+			return "", false
 		}
-		member := (s.member + offset) % count
-		if peer, found, err := s.client.reach(member, ""); err == nil {
+		if peer, found, err := s.client.reach(address, ""); err == nil {
 			_ = peer.Close()
 			if !slices.Contains(found.Features, featureLeaderless) {
-				return member, true
+				return address, true
 			}
 		}
 	}
-	return 0, false
+	return "", false
 }

@@ -35,10 +35,10 @@ const (
 // Each session runs three goroutines: a reader, a writer, and one that detects an unresponsive member. They all exit
 // after finish is called.
 type session struct {
-	client *Client
-	member int // its position in Config.Endpoints
-	peer   *zmtp.Conn
-	limits *welcome
+	client  *Client
+	address string // as host:port
+	peer    *zmtp.Conn
+	limits  *welcome
 	// slots contains one element for each in-flight request.
 	slots chan struct{}
 	// done is closed when the session ends. err then holds the reason.
@@ -64,16 +64,17 @@ type session struct {
 	learnerRefusal *Error
 	isSearching    bool
 
-	pulse pulse
+	pulse   pulse
+	listing listing
 	// loginID is the id of the latest login request. Requests with lower ids were sent with an older token.
 	loginID   uint64
 	loggingIn chan struct{} // has an element while somebody logs in
 }
 
-func (c *Client) newSession(member int, peer *zmtp.Conn, limits *welcome) *session {
+func (c *Client) newSession(address string, peer *zmtp.Conn, limits *welcome) *session {
 	now := time.Now()
 	s := &session{
-		client: c, member: member, peer: peer, limits: limits,
+		client: c, address: address, peer: peer, limits: limits,
 		slots:    make(chan struct{}, min(max(limits.RequestsInflightMax, 1), 1<<16)),
 		done:     make(chan struct{}),
 		inflight: map[uint64]*call{},
@@ -129,8 +130,8 @@ func (s *session) leave(err error, moves bool) {
 	if c.session == s { // Otherwise the dialer still has it, and looks at s.err.
 		c.session = nil
 		c.current.Store(nil)
-		c.config.Logger.Warn("session ended", "endpoint", c.config.Endpoints[s.member], "error", err)
-		c.dialer.failed(err, moves)
+		c.config.Logger.Warn("session ended", "endpoint", s.address, "error", err)
+		c.dialer.failed(s.address, err, moves)
 		c.connectIfWanted()
 	}
 }
@@ -146,14 +147,13 @@ func (s *session) hasEnded() bool {
 }
 
 func (s *session) lost(format string, arguments ...any) error {
-	address := s.client.config.Endpoints[s.member]
-	return failure(ErrNotConnected, codeUnavailable, RetrySafe, address, fmt.Sprintf(format, arguments...))
+	return failure(ErrNotConnected, codeUnavailable, RetrySafe, s.address, fmt.Sprintf(format, arguments...))
 }
 
 // moveOn switches away from a member that is alive but not serving requests, unless that would leave a write with an
 // unknown outcome.
 func (s *session) moveOn(reason error, now time.Time) {
-	if len(s.client.config.Endpoints) > 1 && now.Sub(s.readyAt) >= moveInterval && s.mutations == 0 {
+	if s.client.dialer.hasSeveral() && now.Sub(s.readyAt) >= moveInterval && s.mutations == 0 {
 		s.leave(s.lost("%v", reason), true)
 	}
 }
@@ -168,7 +168,7 @@ func (c *Client) renewalFailed(err error, begun time.Time) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	s := c.session
-	if s != nil && len(c.config.Endpoints) > 1 && min(time.Since(begun), time.Since(s.writtenAt)) >= stallTime {
+	if s != nil && c.dialer.hasSeveral() && min(time.Since(begun), time.Since(s.writtenAt)) >= stallTime {
 		s.leave(s.lost("a lease renewal failed: %v", err), true)
 	}
 }
@@ -268,6 +268,9 @@ func (s *session) receive(frame []byte) error {
 	if s.err != nil {
 		return nil
 	}
+	if s.listing.isAnsweredBy(header) {
+		return s.receiveMembers(header.kind, body)
+	}
 	defer s.leaveLearner()
 	switch header.kind {
 	case frameRes:
@@ -307,7 +310,7 @@ func (s *session) served(a *call) {
 		s.writtenAt = s.lastAnswer
 	}
 	s.unavailable = 0
-	s.client.dialer.failures = 0
+	s.client.dialer.served()
 }
 
 // answer completes an in-flight request with the given result.
@@ -333,7 +336,7 @@ func (s *session) receiveError(id uint64, body []byte) error {
 		return err
 	}
 	switch {
-	case errors.Is(refusal, ErrNotSupportedForLearner) && len(s.client.config.Endpoints) > 1:
+	case errors.Is(refusal, ErrNotSupportedForLearner) && s.client.dialer.hasSeveral():
 		// A rejected watch will be reopened in the next session.
 		s.learnerRefusal = refusal.like(refusal.Detail, RetrySafe)
 		s.answer(id, answer{refusal: s.learnerRefusal})
@@ -367,7 +370,7 @@ func (s *session) receiveGoaway(body []byte) error {
 	now, d := time.Now(), &s.client.dialer
 	wish := time.Duration(min(max(farewell.ReconnectAfterMS, 0), goawayPauseMax.Milliseconds())) * time.Millisecond
 	// Add jitter so that clients do not all reconnect to this member, or move to the next one, at the same time.
-	d.members[s.member].notUntil = now.Add(wish + rand.N(goawaySpread))
+	d.pauses[s.address] = now.Add(wish + rand.N(goawaySpread))
 	d.notUntil = now.Add(rand.N(goawaySpread))
 	for id, call := range s.inflight {
 		if first := farewell.FirstUnreadID; first > 0 && id >= uint64(first) && !call.isRepeatable {
@@ -389,7 +392,7 @@ func (s *session) receiveWatch(id uint64, body []byte) error {
 	if w == nil || s.err != nil {
 		return nil // Closed meanwhile.
 	}
-	s.client.dialer.failures = 0
+	s.client.dialer.served()
 	if !w.receive(&response, len(body)) {
 		s.leave(s.lost("a watch has a gap before response %d, or got more than it has credit for", response.Sequence), false)
 	}

@@ -24,6 +24,10 @@ const (
 	// member that is shutting down aborts only one.
 	failuresMin = 3
 
+	// addressesMax bounds the addresses whose key is remembered, because members move. Forgetting one costs a few
+	// handshakes.
+	addressesMax = 256
+
 	// Flags that are carried inside an encrypted message.
 	flagMore    = 1
 	flagCommand = 2
@@ -58,6 +62,13 @@ func (k *Keys) Handshake(conn *zmtp.Conn, address string, metadata []byte) (zmtp
 	}
 	k.mu.Lock()
 	defer k.mu.Unlock()
+	delete(k.tried, address)
+	for other := range k.tried {
+		if len(k.tried) < addressesMax {
+			break
+		}
+		delete(k.tried, other)
+	}
 	k.tried[address] = tried
 	return cipher, err
 }

@@ -21,6 +21,7 @@ type command struct {
 	ID            int      `json:"id"`
 	Do            string   `json:"do"`
 	Endpoints     []string `json:"endpoints"`
+	Follow        *bool    `json:"follow"`
 	TimeoutMS     int      `json:"timeout_ms"`
 	Key           string   `json:"key"`
 	Value         string   `json:"value"`
@@ -83,7 +84,7 @@ func main() {
 func open(c command) (*client, error) {
 	config := zetcd.Config{
 		Endpoints: c.Endpoints, Timeout: time.Duration(c.TimeoutMS) * time.Millisecond, Name: "conformance",
-		Username: c.User, Password: c.Password,
+		Username: c.User, Password: c.Password, FollowMembers: c.Follow,
 	}
 	if c.ServerKeys != "" {
 		keys, err := curve.Load(c.ServerKeys, c.KeyFile)
