@@ -117,6 +117,13 @@ export class Dialer {
     return { curveServerKey, curvePublicKey: publicKey, curveSecretKey: secretKey };
   }
 
+  /** Forgets the failures of all other endpoints, so that former members do not accumulate. */
+  retain(endpoints: readonly string[]): void {
+    for (const counts of [this.#failures, this.#closedHandshakes]) {
+      for (const endpoint of counts.keys()) if (!endpoints.includes(endpoint)) counts.delete(endpoint);
+    }
+  }
+
   failed(endpoint: string): void {
     this.#failures.set(endpoint, this.#failuresOf(endpoint) + 1);
   }

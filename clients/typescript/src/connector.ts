@@ -10,7 +10,8 @@
 import type { Dialer, Link, Listener } from "./connection.js";
 import { notConnected, refusalOf, refused, type ZetcdError } from "./errors.js";
 import { bodyOf, frameType, packFrame, pongTo, requestIdOf } from "./frame.js";
-import { FRAMES, type GoAway, type Welcome } from "./messages.js";
+import { Membership } from "./membership.js";
+import { FRAMES, type GoAway, type Member, type Welcome } from "./messages.js";
 import { CodecError } from "./msgpack.js";
 import type { Settings } from "./options.js";
 import { Search } from "./search.js";
@@ -43,8 +44,8 @@ export interface Owner {
 export interface EndOptions {
   /** Minimum delay before reconnecting, in milliseconds. */
   readonly pause?: number;
-  /** Whether to reconnect to a different member. Defaults to true. */
-  readonly moves?: boolean;
+  /** The endpoint to try first. By default, the client moves on to the next one. */
+  readonly next?: string | undefined;
   /** Whether reconnecting to this member would fail in the same way. */
   readonly isFinal?: boolean;
   /** Whether the client, rather than the member, caused the session to close. */
@@ -58,31 +59,34 @@ export class Connector {
   welcome: Welcome | undefined;
   /** The endpoint of the current or most recently used member. */
   endpoint = "";
-  /** The reason why the most recent session closed. */
+  /** The reason why the most recent session closed. A failed attempt at a spare does not replace an earlier reason. */
   lastError: ZetcdError | undefined;
   /** Number of sessions that have closed since the last successful response. */
   failures = 0;
   /** The times at which the session was opened and at which the latest frame was received. */
   openedAt = 0;
   heardAt = 0;
+  readonly membership: Membership;
   readonly #settings: Settings;
-  readonly #dialer: Pick<Dialer, "dial">;
+  readonly #dialer: Dialer;
   readonly #owner: Owner;
   readonly #search: Search;
   #link: Link | undefined;
-  #position = 0;
-  /** The members that have permanently rejected this client. */
+  /** Whether the token has been kept from a learned endpoint, which has yet to show its cluster id. */
+  #owesToken = false;
+  /** The preferred endpoints that have permanently rejected this client. */
   readonly #refusals = new Set<string>();
   /** For each member that has sent GOAWAY, the earliest time to reconnect. */
   readonly #awayUntil = new Map<string, number>();
   #timer: NodeJS.Timeout | undefined;
   #timerDue = 0;
 
-  constructor(settings: Settings, dialer: Pick<Dialer, "dial">, owner: Owner) {
+  constructor(settings: Settings, dialer: Dialer, owner: Owner) {
     this.#settings = settings;
     this.#dialer = dialer;
     this.#owner = owner;
-    this.#search = new Search(settings, dialer);
+    this.membership = new Membership(settings);
+    this.#search = new Search(settings, dialer, this.membership);
   }
 
   send(frame: Buffer, owed = 0): void {
@@ -96,28 +100,30 @@ export class Connector {
 
   /** Closes the current session, and starts a new one if there is pending work. */
   end(error: ZetcdError, options: EndOptions = {}): void {
-    const { pause = 0, moves = true, isFinal = false, isOwnFault = false, firstUnreadId = 0 } = options;
-    const { endpoints, log } = this.#settings;
-    const event = this.state === "open" ? "session ended" : "connection failed";
-    log("warn", event, { endpoint: this.endpoint, error: error.message });
+    const { pause = 0, next, isFinal = false, isOwnFault = false, firstUnreadId = 0 } = options;
+    const { membership, endpoint } = this;
+    const wasOpen = this.state === "open";
+    this.#settings.log("warn", wasOpen ? "session ended" : "connection failed", { endpoint, error: error.message });
     this.#drop();
     this.state = "paused";
-    this.lastError = error;
+    const isPreferred = membership.preferred.includes(endpoint);
+    if (isPreferred || wasOpen || this.lastError === undefined) this.lastError = error;
+    if (wasOpen && this.failures === 0) membership.served();
     this.failures = isOwnFault ? 0 : this.failures + 1;
-    if (moves) this.#position += 1;
-    if (isFinal) this.#refusals.add(this.endpoint);
-    else this.#refusals.delete(this.endpoint);
-    if (this.#refusals.size >= endpoints.length) {
+    if (next !== undefined) membership.pin(next);
+    if (isFinal && isPreferred) this.#refusals.add(endpoint);
+    else this.#refusals.delete(endpoint);
+    if (this.#refusals.size >= membership.preferred.length && (!isPreferred || membership.spares.length === 0)) {
       this.#refusals.clear();
-      this.#owner.excluded(error);
+      this.#owner.excluded(this.lastError);
     }
     this.#owner.ended(error, firstUnreadId);
     if (!this.#owner.isWanted) {
       this.state = "idle";
       return;
     }
-    const rounds = Math.floor(this.failures / endpoints.length);
-    const wait = Math.max(pause, rounds > 0 ? backoff(PAUSE_MS, rounds - 1) : 0);
+    const rounds = this.failures / membership.roundSize;
+    const wait = Math.max(pause, rounds > 0 && Number.isInteger(rounds) ? backoff(PAUSE_MS, rounds - 1) : 0);
     if (wait > 0) this.#pause(wait);
     else this.#connect();
   }
@@ -125,7 +131,13 @@ export class Connector {
   /** Closes the session if this process has been paused long enough that the member may have expired the session. */
   leaveIfStale(): void {
     if (this.state !== "open" || now() - this.heardAt < this.#deadAfter - this.#pingInterval / 2) return;
-    this.end(notConnected("this process was not running for too long"), { moves: false, isOwnFault: true });
+    this.end(notConnected("this process was not running for too long"), { next: this.endpoint, isOwnFault: true });
+  }
+
+  /** Adopts the member list that the current session has given. */
+  learn(members: readonly Member[]): void {
+    this.membership.learn(this.endpoint, members, now());
+    this.#dialer.retain([this.endpoint, ...this.membership.all]);
   }
 
   close(): void {
@@ -142,17 +154,15 @@ export class Connector {
   }
 
   #connect(): void {
-    const { endpoints, connectTimeout, name } = this.#settings;
+    const { connectTimeout } = this.#settings;
     const time = now();
-    const next = endpoints.map((_, offset) => endpoints[(this.#position + offset) % endpoints.length] ?? "");
-    const times = next.map((endpoint) => this.#awayUntil.get(endpoint) ?? 0);
-    const offset = times.findIndex((until) => until <= time);
-    if (offset === -1) {
-      this.#pause(Math.min(...times) - time);
+    for (const [endpoint, until] of this.#awayUntil) if (until <= time) this.#awayUntil.delete(endpoint);
+    const next = this.membership.next((endpoint) => !this.#awayUntil.has(endpoint));
+    if (next === undefined) {
+      this.#pause(Math.min(...this.#awayUntil.values()) - time);
       return;
     }
-    this.#position += offset;
-    this.endpoint = next[offset] ?? "";
+    this.endpoint = next;
     this.state = "connecting";
     const isCurrent = () => this.#link === link;
     const listener: Listener = {
@@ -168,11 +178,17 @@ export class Connector {
     };
     const link = this.#dialer.dial(this.endpoint, listener);
     this.#link = link;
-    const { features, token } = this.#owner;
-    link.send(packFrame(FRAMES.HELLO, 0, "ClientHello", { client: name, features, token }));
+    this.#owesToken = !this.membership.isOwn(next) && this.#owner.token !== "";
+    this.#greet();
     this.#schedule(connectTimeout, () => {
       this.end(notConnected(`${this.endpoint}: no answer within ${connectTimeout} ms`));
     });
+  }
+
+  #greet(): void {
+    const { features, token } = this.#owner;
+    const hello = { client: this.#settings.name, features, token: this.#owesToken ? "" : token };
+    this.send(packFrame(FRAMES.HELLO, 0, "ClientHello", hello));
   }
 
   #pause(milliseconds: number): void {
@@ -202,8 +218,21 @@ export class Connector {
 
   #welcomed(welcome: Welcome): void {
     if (this.state !== "connecting") return;
+    const objection = this.membership.objection(this.endpoint, welcome.clusterId);
+    if (objection !== undefined) {
+      this.end(notConnected(objection));
+    } else if (this.#owesToken) {
+      this.#owesToken = false;
+      this.#greet();
+    } else {
+      this.#open(welcome);
+    }
+  }
+
+  #open(welcome: Welcome): void {
     this.state = "open";
     this.welcome = welcome;
+    this.membership.opened(this.endpoint, welcome.clusterId, this.heardAt);
     this.openedAt = this.heardAt;
     this.#refusals.clear();
     this.#schedule(this.#pingInterval, this.#checkLiveness);
@@ -213,7 +242,7 @@ export class Connector {
   #dismissed({ reason, reconnectAfterMs, firstUnreadId }: GoAway): void {
     const pause = SPREAD_MS * Math.random();
     const away = Math.min(Number(reconnectAfterMs), AWAY_MS_MAX);
-    this.#awayUntil.set(this.endpoint, now() + away + pause);
+    if (away > 0) this.#awayUntil.set(this.endpoint, now() + away + pause);
     this.end(notConnected(`${this.endpoint} went away: ${reason}`), { pause, firstUnreadId: Number(firstUnreadId) });
   }
 
@@ -221,13 +250,12 @@ export class Connector {
   #refused(frame: Buffer): void {
     const refusal = refusalOf(bodyOf(frame, "ErrorBody"));
     const isFinal = this.state === "connecting" && refusal.retry === "never";
-    this.end(refused(refusal), { isFinal, moves: refusal.reason !== "SessionExpired" });
+    this.end(refused(refusal), { isFinal, next: refusal.reason === "SessionExpired" ? this.endpoint : undefined });
   }
 
   readonly #moveTo = (endpoint: string): void => {
     if (this.#owner.hasUnansweredWrite()) return;
-    this.#position = this.#settings.endpoints.indexOf(endpoint);
-    this.end(notConnected(`${this.endpoint} has no leader`), { moves: false, isOwnFault: true });
+    this.end(notConnected(`${this.endpoint} has no leader`), { next: endpoint, isOwnFault: true });
   };
 
   readonly #checkLiveness = (): void => {

@@ -1,5 +1,5 @@
 /** Defines and validates the client options. */
-import { only } from "./arguments.js";
+import { flag, only } from "./arguments.js";
 import { invalidArgument } from "./errors.js";
 import { keySource, type CurveFiles, type CurveOptions, type Keys } from "./keys.js";
 import { detached, type Log } from "./log.js";
@@ -14,6 +14,11 @@ const ADDRESS = /^(?:tcp:\/\/)?(\[[0-9a-f:.%]+\]|[^\s:/[\]]+)(?::(\d{1,5}))?\/?$
 export interface ClientOptions {
   /** Member addresses, such as `tcp://db1:2382`. Pass multiple addresses as an array or a comma-separated string. */
   readonly endpoints?: string | readonly string[];
+  /**
+   * Whether to learn the members' addresses, and use them when none of `endpoints` serves. Defaults to true if there are
+   * several endpoints.
+   */
+  readonly follow?: boolean;
   /** Timeout for each call in milliseconds, including retries. Defaults to 5000. */
   readonly timeout?: number;
   /** How long to wait for a member to respond before trying the next one, in milliseconds. Defaults to 2000. */
@@ -43,10 +48,22 @@ export interface CallOptions {
 }
 
 export const CALL_OPTIONS = ["timeout", "signal"] as const;
-const CLIENT_OPTIONS = ["endpoints", "timeout", "connectTimeout", "user", "password", "token", "curve", "name", "log"];
+const CLIENT_OPTIONS = [
+  "endpoints",
+  "follow",
+  "timeout",
+  "connectTimeout",
+  "user",
+  "password",
+  "token",
+  "curve",
+  "name",
+  "log",
+];
 
 export interface Settings {
   readonly endpoints: readonly string[];
+  readonly follow: boolean;
   readonly timeout: number;
   readonly connectTimeout: number;
   readonly user: string;
@@ -71,6 +88,7 @@ export function settingsOf(options: ClientOptions): Settings {
   const log = detached(options.log);
   return {
     endpoints,
+    follow: flag("follow", options.follow ?? endpoints.length > 1),
     timeout: milliseconds("timeout", options.timeout ?? 5000),
     connectTimeout: milliseconds("connectTimeout", options.connectTimeout ?? 2000),
     user: options.user ?? "",

@@ -4,7 +4,8 @@
  */
 import type { Dialer, Link } from "./connection.js";
 import { bodyOf, frameType, packFrame } from "./frame.js";
-import { FRAMES } from "./messages.js";
+import type { Membership } from "./membership.js";
+import { FRAMES, type Welcome } from "./messages.js";
 import { CodecError } from "./msgpack.js";
 import type { Settings } from "./options.js";
 
@@ -14,20 +15,19 @@ export const REDIRECT_FEATURE = "redirect";
 export class Search {
   readonly #settings: Settings;
   readonly #dialer: Pick<Dialer, "dial">;
+  readonly #membership: Membership;
   #link: Link | undefined;
   #timer: NodeJS.Timeout | undefined;
 
-  constructor(settings: Settings, dialer: Pick<Dialer, "dial">) {
+  constructor(settings: Settings, dialer: Pick<Dialer, "dial">, membership: Membership) {
+    this.#membership = membership;
     this.#settings = settings;
     this.#dialer = dialer;
   }
 
   /** Greets the endpoints after `current` in turn, and reports the first that has a leader. Only one search runs. */
   start(current: string, found: (endpoint: string) => void): void {
-    if (this.#link !== undefined) return;
-    const { endpoints } = this.#settings;
-    const position = endpoints.indexOf(current);
-    this.#ask([...endpoints.slice(position + 1), ...endpoints.slice(0, position)], found);
+    if (this.#link === undefined) this.#ask(this.#membership.others(current), found);
   }
 
   stop(): void {
@@ -40,7 +40,9 @@ export class Search {
     if (endpoint === undefined) return;
     const answered = (frame?: Buffer) => {
       this.stop();
-      if (frame !== undefined && hasLeader(frame)) found(endpoint);
+      const welcome = frame && welcomeOf(frame);
+      const hasLeader = welcome !== undefined && !welcome.features.includes("leaderless");
+      if (hasLeader && this.#membership.objection(endpoint, welcome.clusterId) === undefined) found(endpoint);
       else this.#ask(rest, found);
     };
     const failed = () => {
@@ -52,12 +54,12 @@ export class Search {
   }
 }
 
-/** Returns whether the answer to HELLO comes from a member that accepts the client and has a leader. */
-function hasLeader(frame: Buffer): boolean {
+/** Decodes the answer to HELLO. Returns undefined unless the member accepts the client. */
+function welcomeOf(frame: Buffer): Welcome | undefined {
   try {
-    return frameType(frame) === FRAMES.WELCOME && !bodyOf(frame, "Welcome").features.includes("leaderless");
+    return frameType(frame) === FRAMES.WELCOME ? bodyOf(frame, "Welcome") : undefined;
   } catch (error) {
-    if (error instanceof CodecError) return false;
+    if (error instanceof CodecError) return undefined;
     throw error;
   }
 }

@@ -23,6 +23,7 @@ import { FRAMES, PROTOCOL, type KeyValue, type Messages, type Welcome } from "./
 import { CodecError } from "./msgpack.js";
 import type { Settings } from "./options.js";
 import { REDIRECT_FEATURE } from "./search.js";
+import { Survey, type Host } from "./survey.js";
 import { Watches, type Carrier } from "./watches.js";
 
 /** Limits on the number of pending calls and on their total request size. Further calls are rejected immediately. */
@@ -38,14 +39,17 @@ const RESOURCE_EXHAUSTED = 8;
 /** Initial and maximum delay before retrying a rejected request. */
 const RETRY_MS = [10, 500] as const;
 
-export class Session implements Owner, Sender, Carrier {
+export class Session implements Owner, Sender, Carrier, Host {
   readonly connector: Connector;
   readonly fence: Fence;
   readonly watches: Watches;
   readonly features = [FENCE_FEATURE, REDIRECT_FEATURE];
   readonly #settings: Settings;
   readonly #login: Login;
+  readonly #survey: Survey;
   #loginTimer: NodeJS.Timeout | undefined;
+  /** Whether only the request for the member list needs the current login, whose failure then affects nothing else. */
+  #isLoginOptional = false;
   /** Whether requests can be sent, meaning that the session is open and no login is in progress. */
   #isReady = false;
   #isClosed = false;
@@ -69,12 +73,13 @@ export class Session implements Owner, Sender, Carrier {
   /** Whether a member has welcomed the session that `#ending` stands for. */
   #isWelcomed = false;
 
-  constructor(settings: Settings, dialer: Pick<Dialer, "dial">) {
+  constructor(settings: Settings, dialer: Dialer) {
     this.#settings = settings;
     this.#login = new Login(settings);
     this.connector = new Connector(settings, dialer, this);
     this.fence = new Fence(settings, this);
     this.watches = new Watches(this, this.#login);
+    this.#survey = new Survey(settings, this, this.#login);
   }
 
   // --- calls ------------------------------------------------------------------------------------
@@ -228,7 +233,8 @@ export class Session implements Owner, Sender, Carrier {
   // --- answers ----------------------------------------------------------------------------------
 
   received(type: number, id: number, frame: Buffer): void {
-    if (type === FRAMES.RES) this.#onResponse(id, frame);
+    if (this.#survey.awaits(id)) this.#survey.receive(type, frame);
+    else if (type === FRAMES.RES) this.#onResponse(id, frame);
     else if (type === FRAMES.WATCH) this.watches.receive(id, frame);
     else if (type === FRAMES.ERR) this.#onError(id, refusalOf(bodyOf(frame, "ErrorBody")));
     else if (type === FRAMES.PARTIAL) this.#onPartial(id, frame);
@@ -266,7 +272,7 @@ export class Session implements Owner, Sender, Carrier {
 
   #onError(id: number, refusal: Refusal): void {
     const call = this.#inflight.get(id);
-    if (refusal.reason === "NotSupportedForLearner" && this.#settings.endpoints.length > 1) {
+    if (refusal.reason === "NotSupportedForLearner" && this.connector.membership.hasSeveral) {
       this.#leaveLearner(call, refused(refusal));
     } else if (call !== undefined) {
       this.#inflight.delete(id);
@@ -298,7 +304,8 @@ export class Session implements Owner, Sender, Carrier {
   // --- logging in -------------------------------------------------------------------------------
 
   /** Requests an auth token. No other requests are sent until the token arrives. */
-  #logIn(): void {
+  #logIn(isOptional = false): void {
+    this.#isLoginOptional = isOptional;
     const { timeout } = this.#settings;
     this.#isReady = false;
     this.#login.requestId = this.nextId();
@@ -306,33 +313,39 @@ export class Session implements Owner, Sender, Carrier {
     address(frame, this.#login.requestId, Math.ceil(timeout));
     this.connector.send(frame);
     this.#loginTimer = setTimeout(() => {
-      this.connector.end(notConnected(`${this.connector.endpoint}: no log-in within ${timeout} ms`));
+      if (isOptional) this.#serve(false);
+      else this.connector.end(notConnected(`${this.connector.endpoint}: no log-in within ${timeout} ms`));
     }, timeout);
   }
 
   /** Logs in again after a request was rejected, unless the session has already done so since sending that request. */
-  logInAfter(requestId: number): void {
-    if (this.#isReady && requestId > this.#login.requestId) this.#logIn();
+  logInAfter(requestId: number, isOptional = false): void {
+    // An optional login must not undo one that the application has sent, possibly as another user.
+    if (isOptional && this.#inflight.values().some(({ login }) => login !== undefined)) return;
+    if (this.#isReady && requestId > this.#login.requestId) this.#logIn(isOptional);
   }
 
   #loginRefused(refusal: Refusal): void {
     this.#login.token = "";
     const isNeedless = this.#login.isNeedless(refusal);
-    if (refusal.retry !== "never" && !isNeedless) {
-      this.connector.end(refused(refusal));
-      return;
+    if (!isNeedless && !this.#isLoginOptional) {
+      if (refusal.retry !== "never") {
+        this.connector.end(refused(refusal));
+        return;
+      }
+      this.excluded(refused(refusal));
     }
-    if (!isNeedless) this.excluded(refused(refusal));
-    this.#serve();
+    this.#serve(isNeedless);
   }
 
   /** Marks the session as ready and starts the watches and calls that were waiting for it. */
-  #serve(): void {
+  #serve(isLoggedIn = true): void {
     clearTimeout(this.#loginTimer);
     this.#loginTimer = undefined;
     this.#isReady = true;
     this.watches.resume();
     this.#sendWaiting();
+    this.#survey.resume(isLoggedIn);
   }
 
   // --- sessions ---------------------------------------------------------------------------------
@@ -376,6 +389,7 @@ export class Session implements Owner, Sender, Carrier {
     clearTimeout(this.#loginTimer);
     this.#loginTimer = undefined;
     this.watches.suspend();
+    this.#survey.stop();
     const inflight = [...this.#inflight.values()];
     this.#inflight.clear();
     for (const call of inflight) {
@@ -404,7 +418,7 @@ export class Session implements Owner, Sender, Carrier {
    */
   leave(reason: string, isUrgent = false): void {
     const { endpoint, openedAt } = this.connector;
-    if (!this.#isReady || this.#settings.endpoints.length < 2 || now() < openedAt + SETTLE_MS) return;
+    if (!this.#isReady || !this.connector.membership.hasSeveral || now() < openedAt + SETTLE_MS) return;
     if (!isUrgent && this.hasUnansweredWrite()) return;
     this.connector.end(notConnected(`${endpoint}: ${reason}`));
   }
@@ -418,6 +432,7 @@ export class Session implements Owner, Sender, Carrier {
       this.#fail(call, call.isSent && !call.isRepeatable ? unknownOutcome("the client was closed") : closed());
     }
     this.watches.close();
+    this.#survey.stop();
     clearTimeout(this.#loginTimer);
   }
 }

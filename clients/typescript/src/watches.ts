@@ -81,7 +81,7 @@ export class Watches {
     if (stream === undefined) return;
     const fault = stream.receive(bodyOf(frame, "WatchResponse"), frame.length - HEADER_BYTES);
     if (fault !== undefined) {
-      connector.end(notConnected(`${connector.endpoint}: ${fault}`), { moves: false });
+      connector.end(notConnected(`${connector.endpoint}: ${fault}`), { next: connector.endpoint });
       return;
     }
     connector.failures = 0;

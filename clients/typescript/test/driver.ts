@@ -10,6 +10,7 @@ interface Command {
   readonly id: number;
   readonly do: string;
   readonly endpoints: string[];
+  readonly follow?: boolean;
   readonly timeout_ms: number;
   readonly key: string;
   readonly value: string;
@@ -42,6 +43,7 @@ async function carryOut(command: Command): Promise<object> {
         timeout: command.timeout_ms,
         user: command.user ?? "",
         password: command.password ?? "",
+        ...(command.follow !== undefined && { follow: command.follow }),
         ...curveOf(command),
       });
       return {};
