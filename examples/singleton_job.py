@@ -6,39 +6,33 @@ One instance does the work while the others wait. If it dies, another instance r
 import contextlib
 import os
 import sys
-import time
 
-from zetcd.client import Client, LeaseSession, Lock, put
+from zetcd.client import Client, put
 from zetcd.errors import ZetcdError
 
 PROGRESS = "/jobs/report/progress"
 
 
-def work(client, lock):
+def take_step(client, leadership):
     found = client.get(PROGRESS).kvs
-    step = int(found[0].value) if found else 0
-    while lock.is_held:
-        step += 1
-        time.sleep(0.2)  # Do the real work here, passing lock.fencing_token to other systems.
-        # The process may have lost the lock while it was paused, so check ownership in the same transaction as the
-        # write.
-        if not client.txn().when(lock.is_owner()).then(put(PROGRESS, str(step))).commit().succeeded:
-            return
+    step = int(found[0].value) + 1 if found else 1
+    # Do the real work here, passing leadership.fencing_token to other systems. The process may have lost its lease
+    # while it was paused, so the write checks the leadership in the same transaction.
+    if client.txn().when(leadership.is_owner()).then(put(PROGRESS, str(step))).commit().succeeded:
         print("finished step", step, flush=True)
 
 
 def main():
     with Client(os.environ.get("ENDPOINTS", "tcp://127.0.0.1:2382")) as client:
-        while True:
-            try:
-                with (
-                    LeaseSession(client, ttl=10) as session,
-                    Lock(session, "/jobs/report/lock") as lock,
-                ):
-                    work(client, lock)
-            except ZetcdError as error:
-                print("trying again:", error, file=sys.stderr)
-                time.sleep(1)
+
+        def work(leadership):
+            while not leadership.canceled.wait(0.2):
+                try:
+                    take_step(client, leadership)
+                except ZetcdError as error:
+                    print("trying again:", error, file=sys.stderr)
+
+        client.lead("/jobs/report/lock", work, ttl=10)
 
 
 if __name__ == "__main__":

@@ -22,12 +22,13 @@ class Session:
         timeout_ms: int,
         server_keys_file: str = "",
         key_file: str = "",
+        *,
+        follow: bool | None = None,
         **login: str,
     ) -> None:
         curve = CurveOptions(server_keys_file=server_keys_file, key_file=key_file)
-        self.client = AsyncClient(
-            endpoints, timeout=timeout_ms / 1000, options=ClientOptions(curve=curve), **login
-        )
+        options = ClientOptions(curve=curve, follows_members=follow)
+        self.client = AsyncClient(endpoints, timeout=timeout_ms / 1000, options=options, **login)
         self._watch: AsyncWatch | None = None
         self._lease: AsyncLeaseSession | None = None
         self._locks: dict[str, AsyncLock] = {}

@@ -20,7 +20,8 @@ How it works
 
     Endpoints are tried in round-robin order. The first retry is immediate, and later ones use exponential backoff with
     jitter. A connection is considered lost when the socket reports a disconnect or pings go unanswered. Each watch then
-    resumes on a new stream, starting from the first revision that it has not received.
+    resumes on a new stream, starting from the first revision that it has not received. `membership` adds the URLs that
+    the members advertise.
 
 Retries
     Reads are retried until their deadline. A write is retried only if it is known to have had no effect (retry class
@@ -68,6 +69,7 @@ lazy from zetcd.client.async_client import AsyncClient, AsyncTxn, AsyncWatch
 lazy from zetcd.client.async_lock import AsyncElection, AsyncLeaseSession, AsyncLock
 lazy from zetcd.client.async_registration import AsyncRegistration
 lazy from zetcd.client.cache import PrefixCache
+lazy from zetcd.client.leadership import Leadership
 lazy from zetcd.client.lock import Election, LeaseSession, Lock
 lazy from zetcd.client.registration import Registration
 
@@ -84,6 +86,7 @@ __all__ = [
     "Client",
     "ClientOptions",
     "Election",
+    "Leadership",
     "LeaseSession",
     "Lock",
     "PrefixCache",

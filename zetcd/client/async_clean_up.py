@@ -74,6 +74,6 @@ async def clean_up(client: AsyncCalls, work: Callable[[AsyncCalls], Awaitable[No
         with contextlib.suppress(Canceled):
             return await work(client)
         async with AsyncClient(options=client._login_options) as spare:
-            return await work(spare)
+            return await work(spare._sharing_members(client))
 
     await finish(run())

@@ -15,8 +15,10 @@ from __future__ import annotations
 
 import asyncio
 import time
+from collections.abc import Awaitable, Callable
 from typing import cast
 
+from zetcd.client.arguments import wrong_type
 from zetcd.client.async_calls import AsyncCalls, AsyncTxn
 from zetcd.client.async_watch import AsyncWatch
 from zetcd.client.call import Call, closed_error
@@ -25,6 +27,8 @@ from zetcd.client.requests import Request, Response
 from zetcd.client.transport import RECEIVE_FRAMES_MAX
 from zetcd.client.watch_stream import WatchStream
 from zetcd.errors import Canceled, InvalidArgument, ZetcdError
+lazy from zetcd.client.async_lead import lead
+lazy from zetcd.client.leadership import Candidacy, Leadership
 
 
 class WrongLoop(InvalidArgument, RuntimeError):
@@ -82,6 +86,26 @@ class AsyncClient(AsyncCalls):
             self._session.cancel(call, time.monotonic())
             self._flush()
             raise
+
+    async def lead[T](
+        self,
+        name: bytes | str,
+        function: Callable[[Leadership], Awaitable[T]],
+        *,
+        value: bytes | str = b"",
+        ttl: int = 20,
+        grace: float | None = None,
+    ) -> T:
+        """Campaign in the election ``name``, and run ``function`` whenever this process leads it.
+
+        The function is canceled ``grace`` seconds before the lease could expire (by default a fifth of ``ttl``), or
+        when its key is deleted. It runs in a task of its own, which also ends before this call does.
+        Once it has ended, the client campaigns again. If it ends by itself, the client resigns, and returns its
+        result or raises its error.
+        """
+        if not callable(function):
+            raise wrong_type("function", function, "an async function")
+        return await lead(self, Candidacy(name, value, ttl, grace), function)
 
     async def wait(self, seconds: float) -> None:
         """Sleep without blocking other tasks."""
@@ -148,7 +172,7 @@ class AsyncClient(AsyncCalls):
         if now >= session.wake_at:
             session.handle_timer(now)
             if now >= session.search_at:
-                session.searched(transport.search(now), now)
+                session.searched(transport.search(session.members, now), now)
         if len(frames) >= RECEIVE_FRAMES_MAX:
             self._schedule_iteration()
         self._flush()

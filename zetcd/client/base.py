@@ -21,6 +21,7 @@ from zetcd.client.call import unexpected_response
 from zetcd.client.connection import SessionState
 from zetcd.client.curve import with_absolute_paths
 from zetcd.client.forks import OwnerProcess
+from zetcd.client.membership import Membership
 from zetcd.client.options import FROM_OPTIONS, ClientOptions, merge_options
 from zetcd.client.requests import Request, Response
 from zetcd.client.session import ClientSession
@@ -66,6 +67,7 @@ class ClientBase(ABC):
         #: call.
         self._login_options = self._options
         self._owner = OwnerProcess()
+        self._members = Membership(self._options)
         self._prepare(transport_for)
         # Lease sessions and forked children read the key files again.
         self._options = self._login_options = replace(
@@ -79,6 +81,7 @@ class ClientBase(ABC):
         # The mutex is reentrant because the client may be called from a signal handler or a finalizer.
         self._mutex = threading.RLock()
         self._session = ClientSession(self._login_options, random.Random())  # noqa: S311 - jitter
+        self._session.members = self._members
         self._transport = make_transport(self._login_options, self._session.frames_expected)
         self._prepare_waiting()
         close_when_collected(self, self._transport, self._session)
@@ -169,6 +172,11 @@ class ClientBase(ABC):
             self._session.adopt(user, password, token)
             self._login_options = replace(self._options, user=user, password=password, token="")
             self._transport.options = self._login_options
+
+    def _sharing_members(self, other: ClientBase) -> Self:
+        """Return this new client, which now shares what ``other`` knows and learns of the members."""
+        self._members = self._session.members = other._members
+        return self
 
     def _deadline(self, timeout: float | None) -> float:
         return time.monotonic() + as_seconds(timeout, self._options.timeout)

@@ -27,4 +27,4 @@ def clean_up(client: Calls, work: Callable[[Calls], None]) -> None:
 
 def _repeat(client: Calls, work: Callable[[Calls], None], timeout: float | None) -> None:
     with Client(options=client._login_options, timeout=timeout) as spare:
-        work(spare)
+        work(spare._sharing_members(client))

@@ -18,7 +18,7 @@ import weakref
 from collections.abc import Callable, Sequence
 from typing import Final
 
-from zetcd.client.arguments import WrongType, as_seconds
+from zetcd.client.arguments import WrongType, as_seconds, check_function
 from zetcd.client.call import Call, at_deadline, closed_error
 from zetcd.client.calls import Calls, Txn
 from zetcd.client.connection import SessionState
@@ -29,6 +29,8 @@ from zetcd.client.waiters import Waiter, Waiters, poll
 from zetcd.client.watch import Watch
 from zetcd.client.watch_stream import WatchStream
 from zetcd.errors import Canceled, ZetcdError
+lazy from zetcd.client.lead import lead
+lazy from zetcd.client.leadership import Candidacy, Leadership
 
 #: The maximum time that a call can overrun its deadline, even if an exception during I/O processing caused the session
 #: to lose track of it.
@@ -78,6 +80,25 @@ class Client(Calls):
                 calls.append(error)
         self._complete([each for each in calls if isinstance(each, Call)])
         return [(each.error or each.unwrap()) if isinstance(each, Call) else each for each in calls]
+
+    def lead[T](
+        self,
+        name: bytes | str,
+        function: Callable[[Leadership], T],
+        *,
+        value: bytes | str = b"",
+        ttl: int = 20,
+        grace: float | None = None,
+    ) -> T:
+        """Campaign in the election ``name``, and call ``function`` whenever this process leads it.
+
+        The function is canceled ``grace`` seconds before the lease could expire (by default a fifth of ``ttl``), or
+        when its key is deleted. It runs in this thread, and must return once `Leadership.canceled` is set.
+        Once it has ended, the client campaigns again. If it ends by itself, the client resigns, and returns its
+        result or raises its error.
+        """
+        check_function("function", function)
+        return lead(self, Candidacy(name, value, ttl, grace), function)
 
     def wait(self, seconds: float) -> None:
         """Sleep while continuing to service the session and its watches."""
@@ -195,7 +216,7 @@ class Client(Calls):
             if now >= session.wake_at:
                 session.handle_timer(now)
                 if now >= session.search_at:
-                    session.searched(transport.search(now), now)
+                    session.searched(transport.search(session.members, now), now)
         except BaseException:
             self._recover()
             raise

@@ -16,6 +16,8 @@ _GOAWAY_SPREAD_SECONDS: Final = 0.1
 _RECONNECT_DELAY_SECONDS_MAX: Final = 10.0
 #: The maximum time reserved at the end of a write's timeout for receiving the response to the final attempt.
 _RESPONSE_SECONDS_MAX: Final = 0.5
+#: The feature in a HELLO that only asks for the cluster id. Over the etcd API, other HELLOs log in.
+GREETING: Final = "greeting"
 
 
 class SessionState(IntEnum):
@@ -60,10 +62,10 @@ def response_margin_seconds(timeout: float) -> float:
     return min(timeout / 4, _RESPONSE_SECONDS_MAX)
 
 
-def pause_after_goaway(rng: Random, goaway: GoAway, endpoints_count: int) -> float:
+def pause_after_goaway(rng: Random, goaway: GoAway, *, has_several: bool) -> float:
     """Return how long to wait before reconnecting after a GOAWAY."""
     # Add jitter so that clients do not all connect to the next member at once when their member shuts down.
-    if endpoints_count > 1:
+    if has_several:
         return _GOAWAY_SPREAD_SECONDS * rng.random()
     asked = min(max(goaway.reconnect_after_ms / 1000, 0), _RECONNECT_DELAY_SECONDS_MAX)
     return asked * (1 + rng.random())

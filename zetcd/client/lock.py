@@ -58,7 +58,7 @@ class _SecondClient:
             nearest = starting_at(options, self._first.endpoint)
             client = Client(options=nearest, timeout=self._timeout, token=token)
             self.close()
-            self._client = client
+            self._client = client._sharing_members(self._first)
             self._options = options
         return self._client
 

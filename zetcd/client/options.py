@@ -39,6 +39,9 @@ class ClientOptions:
     #: The endpoints to try, in order. Use ``tcp://host:port`` for the native protocol, and ``http://``, ``https://``,
     #: ``unix://`` or ``unixs://`` URLs for the etcd API.
     endpoints: tuple[str, ...] = (DEFAULT_ENDPOINT,)
+    #: Whether to learn the members' URLs, and use them when none of ``endpoints`` serves. By default, a client does so
+    #: if it has several endpoints.
+    follows_members: bool | None = None
     #: The default timeout for a call, including retries and failover.
     timeout: float = 5.0
     #: How long to wait for an endpoint to respond to HELLO before trying the next one.
@@ -89,6 +92,11 @@ class ClientOptions:
                 "either all native protocol URLs (tcp://) or all etcd API URLs (http://, https://)"
             )
             raise InvalidArgument(field="endpoints", value=",".join(self.endpoints), limit=limit)
+
+    @property
+    def is_following(self) -> bool:
+        """Whether the client follows the membership."""
+        return len(self.endpoints) > 1 if self.follows_members is None else self.follows_members
 
 
 def starting_at(options: ClientOptions, endpoint: str) -> ClientOptions:

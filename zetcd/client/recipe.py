@@ -127,6 +127,16 @@ def wait_for_turn(
         raise SessionExpired("the lease expired while the client was waiting")
 
 
+def wait_for_loss(own: Ownership, check: Callable[[], None]) -> Generator[Step, StepResult]:
+    """Wait until the owner's key is gone. ``check`` is called periodically, and can end the wait by raising."""
+    while True:
+        found = yield from _read(get(own.key))
+        if not found.kvs or found.kvs[0].create_revision != own.fencing_token:
+            return
+        with contextlib.suppress(Compacted):
+            return (yield from _wait_deleted(own.key, found.header.revision, check))
+
+
 def find_own(contender: Contender) -> Generator[Step, StepResult, Revision]:
     """Return the create revision of the contender's key, or 0 if the key does not exist."""
     present = yield from _read(get(contender.key))
@@ -373,4 +383,5 @@ __all__ = [
     "proclaim",
     "release",
     "try_acquire",
+    "wait_for_loss",
 ]

@@ -7,6 +7,7 @@ from typing import Final
 
 from zetcd.client.call import Call
 from zetcd.client.connection import backoff_delay
+from zetcd.client.membership import Endpoints, Membership
 from zetcd.client.options import ClientOptions
 from zetcd.errors import Code, ZetcdError
 from zetcd.messages.lease import LeaseKeepAliveRequest
@@ -23,28 +24,68 @@ _CHECK_SECONDS_MAX: Final = 5.0
 
 
 class ReconnectPolicy:
-    """Cycles through the endpoints, backing off after each round of failed attempts."""
+    """Cycles through the preferred endpoints and one spare, backing off after each round of failed attempts."""
 
     def __init__(self, options: ClientOptions, rng: Random) -> None:
         self._options = options
         self._rng = rng
-        self._position = 0
+        self.members = Membership(options)
+        self._endpoints = self.members.endpoints
+        #: The current endpoint, and the preferred one that was tried last.
+        self._endpoint = self._last_preferred = options.endpoints[0]
+        self._spares_tried = 0
         #: The number of connections that have failed or closed since the last response was received.
         self.failures = 0
-        #: The endpoints that have permanently rejected this client.
-        self.refusing: set[str] = set()
+        #: How many of those made the client try another endpoint.
+        self._moves_count = 0
+        #: The endpoints that have permanently rejected this client, with their errors.
+        self.refusals: dict[str, ZetcdError] = {}
 
-    @property
-    def endpoint(self) -> str:
-        return self._options.endpoints[self._position % len(self._options.endpoints)]
+    def _current(self) -> Endpoints:
+        """Return the endpoints. After a new list, which another connection may have got, start from its source."""
+        endpoints = self.members.endpoints
+        if endpoints is not self._endpoints:
+            self._endpoints = endpoints
+            self._spares_tried = 0
+            choices = (self._endpoint, endpoints.source, endpoints.preferred[0])
+            self._move_to(next(each for each in choices if each in endpoints.preferred))
+        return endpoints
+
+    def _move_to(self, endpoint: str) -> None:
+        self._endpoint = endpoint
+        if endpoint in self._endpoints.preferred:
+            self._last_preferred = endpoint
+
+    def next_endpoint(self) -> str:
+        self._current()
+        return self._endpoint
+
+    def is_spare(self, endpoint: str) -> bool:
+        return endpoint not in self.members.endpoints.preferred
 
     def ended(self, *, moves: bool) -> None:
+        self._moves_count = moves + (self._moves_count if self.failures > 0 else 0)
         self.failures += 1
-        self._position += moves
+        if not moves:
+            return
+        _, preferred, spares, *_ = self._current()
+        if spares and self._moves_count % (len(preferred) + 1) == 0:
+            self._move_to(spares[self._spares_tried % len(spares)])
+            self._spares_tried += 1
+        else:
+            self._move_to(preferred[(preferred.index(self._last_preferred) + 1) % len(preferred)])
+
+    def final_refusal(self, failed: str) -> ZetcdError | None:
+        """Return the error for all calls, if the failure at ``failed`` leaves no endpoint that could accept them."""
+        _, preferred, spares, *_ = self.members.endpoints
+        if (spares and failed in preferred) or any(each not in self.refusals for each in preferred):
+            return None
+        return self.refusals[failed if failed in preferred else preferred[-1]]
 
     def choose(self, endpoint: str) -> None:
         """Make ``endpoint`` the next one, without a delay."""
-        self._position = self._options.endpoints.index(endpoint)
+        self._current()
+        self._move_to(endpoint)
         self.skip_backoff()
 
     def skip_backoff(self) -> None:
@@ -53,8 +94,8 @@ class ReconnectPolicy:
 
     def pause(self) -> float:
         """Return the number of seconds to wait before reconnecting."""
-        options = self._options
-        rounds = self.failures // len(options.endpoints)
+        options, endpoints = self._options, self.members.endpoints
+        rounds = self.failures // (len(endpoints.preferred) + bool(endpoints.spares))
         if not rounds:
             return 0.0
         return backoff_delay(

@@ -9,6 +9,7 @@ from collections import deque
 from typing import TYPE_CHECKING
 
 from zetcd.client.connection import hello_frame
+from zetcd.client.membership import Membership
 from zetcd.client.responses import DECODE_FAILURES, decode_welcome
 from zetcd.messages.client import HEADER_BYTES, LEADERLESS, FrameType, unpack_header
 
@@ -16,13 +17,15 @@ if TYPE_CHECKING:
     from zetcd.client.transport import Link
 
 
-def _has_leader(frame: bytes) -> bool:
+def _has_leader(frame: bytes, endpoint: str, members: Membership) -> bool:
     """Return whether the answer to HELLO comes from a member that accepts the client and has a leader."""
     try:
-        is_welcome = unpack_header(frame).type == FrameType.WELCOME
-        return is_welcome and LEADERLESS not in decode_welcome(frame[HEADER_BYTES:]).features
+        if unpack_header(frame).type != FrameType.WELCOME:
+            return False
+        welcome = decode_welcome(frame[HEADER_BYTES:])
     except DECODE_FAILURES:
         return False
+    return LEADERLESS not in welcome.features and members.admits(endpoint, welcome.cluster_id)
 
 
 class LeaderSearch:
@@ -35,15 +38,16 @@ class LeaderSearch:
         self._deadline = 0.0
         self._connections_count = 0
 
-    def step(self, current: str, now: float) -> str | None:
+    def step(self, current: str, members: Membership, now: float) -> str | None:
         """Begin or continue a search for a better endpoint than ``current``.
 
         Return that endpoint, "" if there is none, or None while the search goes on.
         """
         link = self.link
         if not self._endpoints:
-            position = link.options.endpoints.index(current)
-            endpoints = link.options.endpoints[position:] + link.options.endpoints[:position]
+            _, preferred, spares, *_ = members.endpoints
+            position = preferred.index(current) if current in preferred else 0
+            endpoints = preferred[position:] + preferred[:position] + spares
             self._endpoints.extend([each for each in endpoints if each != current])
         else:
             loss, frames = link.disconnect_reason(), link.receive()
@@ -51,7 +55,7 @@ class LeaderSearch:
                 return None
             link.disconnect()
             asked = self._endpoints.popleft()
-            if frames and _has_leader(frames[0]):
+            if frames and _has_leader(frames[0], asked, members):
                 self.stop()
                 return asked
         if not self._endpoints:

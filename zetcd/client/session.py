@@ -40,6 +40,7 @@ from typing import Final
 from zetcd.client.arguments import validate_and_encode
 from zetcd.client.call import Call, at_deadline, lost_in_flight, unknown_outcome
 from zetcd.client.connection import (
+    GREETING,
     Connection,
     SessionState,
     backoff_delay,
@@ -49,9 +50,10 @@ from zetcd.client.connection import (
 from zetcd.client.fence import Fence
 from zetcd.client.log import logger
 from zetcd.client.login import Login, is_auth_not_required
+from zetcd.client.membership import ListRequests, Membership
 from zetcd.client.options import ClientOptions, is_web
 from zetcd.client.reconnects import Liveness, ReconnectPolicy
-from zetcd.client.requests import Response
+from zetcd.client.requests import Request, Response
 from zetcd.client.responses import (
     DECODE_FAILURES,
     decode_error,
@@ -91,6 +93,7 @@ from zetcd.messages.client import (
     pack_frame,
     unpack_header,
 )
+from zetcd.messages.cluster import MemberListRequest, MemberListResponse
 from zetcd.messages.codec import encode
 from zetcd.messages.kv import RangeResponse
 from zetcd.messages.watch import WatchCreateRequest, WatchResponse
@@ -135,6 +138,9 @@ class ClientSession:
         #: The number of connection attempts made so far.
         self.connections_count = 0
         self._reconnects = ReconnectPolicy(options, rng)
+        self._lists = ListRequests()
+        #: Whether the connection is to a learned endpoint that has not shown its cluster id yet.
+        self._is_greeting = False
         self._liveness = Liveness(options.ping_interval)
         self._last_id = 0
         self._inflight: dict[int, Call] = {}
@@ -163,6 +169,14 @@ class ClientSession:
             FrameType.GOAWAY: self._on_goaway,
             FrameType.REDIRECT: self._on_redirect,
         }
+
+    @property
+    def members(self) -> Membership:
+        return self._reconnects.members
+
+    @members.setter
+    def members(self, shared: Membership) -> None:
+        self._reconnects.members = shared
 
     def frames_expected(self) -> int:
         """Return how many more responses the member can send without a new request, including watch responses."""
@@ -351,7 +365,11 @@ class ClientSession:
     def _on_welcome(self, header: FrameHeader, body: memoryview, now: float) -> None:
         if self.state is not SessionState.CONNECTING:
             return
-        self.welcome = welcome = decode_welcome(body)
+        welcome = decode_welcome(body)
+        if not self._admit(welcome, now):
+            return
+        self.welcome = welcome
+        self._lists.begin_session(self._endpoint, welcome.cluster_id, now)
         self._inflight_max = max(welcome.requests_inflight_max, 1)
         ping_interval = welcome.ping_interval_ms / 1000 or self.options.ping_interval
         self._liveness = Liveness(ping_interval, welcome.dead_after_ms / 1000, now)
@@ -361,18 +379,33 @@ class ClientSession:
         asks = not is_web(self._endpoint) or has_ordered_progress(welcome.server_version)
         self._progress_at = now + _PROGRESS_SECONDS if asks else _NEVER
         self.fence.on_welcome(welcome)
-        self._reconnects.refusing.clear()
+        self._reconnects.refusals.clear()
         # With the etcd API, the transport has already logged in as part of connecting.
         if self._login.user and not self._login.token and not is_web(self._endpoint):
             self._log_in(now)
         else:
             self._serve(now)
 
+    def _admit(self, welcome: Welcome, now: float) -> bool:
+        """Return whether ``welcome`` opens the session. Otherwise, leave another cluster, or greet it in earnest."""
+        members, endpoint = self.members, self._endpoint
+        if not members.admits(endpoint, welcome.cluster_id):
+            ids = f"{welcome.cluster_id:x}, not {members.endpoints.cluster_id:x}"
+            reason = f"{endpoint}: this member's URL now belongs to the cluster {ids}"
+            self._end_connection(NotConnected(reason), now)
+            return False
+        members.record_welcome(endpoint, welcome.cluster_id)
+        if self._is_greeting and (self._login.token or is_web(endpoint)):
+            self._send_hello(now, is_greeting=False)
+            return False
+        return True
+
     def _serve(self, now: float) -> None:
         """Mark the session as ready, and send the queued calls and watch requests."""
         self.state = SessionState.READY
         self._login.unanswered_at = ""
         self._timer_at = now + self._liveness.check_interval
+        self._ask_for_members(now)
         for stream in list(self.watches.active):
             if stream.can_open:
                 self.watches.open(stream, self.welcome)
@@ -383,6 +416,8 @@ class ClientSession:
         if call is None:
             if header.request_id in (0, self._login.request_id):  # The handshake's login has id 0.
                 self._on_token(decode_response(body), now)
+            elif header.request_id == self._lists.request_id:
+                self._on_members(decode_response(body))
             return  # The call has since been canceled.
         try:
             result = decode_response(body)
@@ -425,6 +460,8 @@ class ClientSession:
             self._login_refused(error, now)
         elif header.request_id == 0:
             self._session_refused(error, now)
+        elif header.request_id == self._lists.request_id:
+            self._members_refused(error, now)
 
     def _on_refused(self, call: Call, error: ZetcdError, now: float) -> None:
         """Retry a rejected call if it is safe to do so and there is enough time left. Otherwise, fail the call."""
@@ -492,16 +529,14 @@ class ClientSession:
         """Handle an error indicating that the server has rejected or lost the session."""
         is_handshake = self.state is SessionState.CONNECTING
         if is_handshake and error.retry is RetryClass.NEVER and self.connection is not None:
-            self._reconnects.refusing.add(self.connection.endpoint)
+            self._reconnects.refusals[self.connection.endpoint] = error
         # If the session expired only because it was idle, the client can reconnect to the same member.
         self._end_connection(error, now, moves=not isinstance(error, SessionExpired))
-        if len(self._reconnects.refusing) >= len(self.options.endpoints):
-            self._fail_all_calls(error)
 
     def _fail_all_calls(self, error: ZetcdError) -> None:
         """Fail all calls immediately, because every endpoint has permanently rejected this client."""
         self._login.unanswered_at = ""
-        self._reconnects.refusing.clear()
+        self._reconnects.refusals.clear()
         unsent = self._unsent()
         self._waiting.clear()
         self._retries.clear()
@@ -510,7 +545,7 @@ class ClientSession:
                 self._waiting.append(call)  # The credentials may be accepted later.
             elif not call.is_done:
                 self._fail(call, error)
-        for stream in list(self.watches.active):
+        for stream in [each for each in self.watches.active if not each.stream_id]:
             self.watches.fail(stream, error)
 
     def _on_watch(self, header: FrameHeader, body: memoryview, now: float) -> None:
@@ -541,12 +576,12 @@ class ClientSession:
 
     def _on_goaway(self, header: FrameHeader, body: memoryview, now: float) -> None:
         goaway = decode_goaway(body)
-        pause = pause_after_goaway(self._rng, goaway, len(self.options.endpoints))
+        pause = pause_after_goaway(self._rng, goaway, has_several=self.members.has_several)
         error = Stopped(goaway.reason)
         self._end_connection(error, now, pause=pause, first_unread_id=goaway.first_unread_id)
 
     def _on_redirect(self, header: FrameHeader, body: memoryview, now: float) -> None:
-        if not header.request_id and len(self.options.endpoints) > 1:
+        if not header.request_id and self.members.has_several:
             self.search_at = min(self.search_at, now)
 
     def searched(self, better: str | None, now: float) -> None:
@@ -556,6 +591,31 @@ class ClientSession:
             error = NotConnected(f"{self._endpoint}: {NoLeader.text}")
             self._reconnects.choose(better)
             self._end_connection(error, now, moves=False)
+
+    # --- the members' URLs --------------------------------------------------------------------------
+
+    def _ask_for_members(self, now: float) -> None:
+        has_room = len(self._inflight) < self._inflight_max
+        if now >= self._lists.due_at and self.members.is_followed and has_room:
+            self._lists.record_request(self._send_own(MemberListRequest()), now)
+
+    def _send_own(self, request: Request) -> int:
+        """Send a request that belongs to no call, and return its id."""
+        deadline_ms = int(min(max(self.options.timeout * 1000, 1), _DEADLINE_MS_MAX))
+        self.outbox.append(pack_frame(_REQ, self._new_id(), encode(request), deadline_ms))
+        return self._last_id
+
+    def _on_members(self, response: Response) -> None:
+        if isinstance(response, MemberListResponse) and self.welcome is not None:
+            self.members.record_list(self._endpoint, self.welcome.cluster_id, response.members)
+            self._lists.record_answer()
+
+    def _members_refused(self, error: ZetcdError, now: float) -> None:
+        if self._login.should_retry(error, self._lists.attempts):
+            self._lists.repeat(now)
+            self._log_in_after(self._lists.request_id, now)
+        else:
+            self._lists.give_up(now)
 
     # --- logging in ---------------------------------------------------------------------------------
 
@@ -570,10 +630,8 @@ class ClientSession:
         """Request a token, and hold back all other requests until it arrives."""
         self.state = SessionState.LOGGING_IN
         self._login.unanswered_at = self._endpoint
-        self._last_id = self._login.request_id = self._last_id + 1
-        body, seconds = encode(self._login.request()), self.options.timeout
-        self.outbox.append(pack_frame(_REQ, self._last_id, body, max(int(seconds * 1000), 1)))
-        self._timer_at = now + seconds
+        self._login.request_id = self._send_own(self._login.request())
+        self._timer_at = now + self.options.timeout
 
     def _log_in_after(self, request_id: int, now: float) -> None:
         """Log in after a request is rejected, unless a login has already occurred since the request was sent."""
@@ -595,6 +653,7 @@ class ClientSession:
             self._end_connection(error, now)
         elif isinstance(error, AuthFailed) or error.retry is RetryClass.NEVER:
             self._fail_all_calls(error)
+            self._lists.give_up(now)
             self._serve(now)
         else:
             self._end_connection(error, now)
@@ -603,10 +662,16 @@ class ClientSession:
 
     def _connect(self, now: float) -> None:
         self.connections_count += 1
-        self.connection = Connection(self.connections_count, self._reconnects.endpoint)
+        self.connection = Connection(self.connections_count, self._reconnects.next_endpoint())
         self.state = SessionState.CONNECTING
         self.outbox.clear()
-        self.outbox.append(hello_frame(self.options.client, (FENCE, REDIRECT), self._login.token))
+        self._send_hello(now, is_greeting=self.connection.endpoint not in self.members.own)
+
+    def _send_hello(self, now: float, *, is_greeting: bool) -> None:
+        self._is_greeting = is_greeting
+        features = (FENCE, REDIRECT, GREETING) if is_greeting else (FENCE, REDIRECT)
+        token = "" if is_greeting else self._login.token
+        self.outbox.append(hello_frame(self.options.client, features, token))
         self._timer_at = now + self.options.connect_timeout
 
     def lost(self, number: int, reason: str, now: float) -> None:
@@ -636,7 +701,9 @@ class ClientSession:
     ) -> None:
         """Drop the connection, and try the next endpoint if any calls or watches are pending."""
         logger().info("connection ended: %s", error)
-        self.last_error = error
+        endpoint, is_handshake = self._endpoint, self.state is SessionState.CONNECTING
+        if not (is_handshake and self.last_error and self._reconnects.is_spare(endpoint)):
+            self.last_error = error
         self.connection = None
         self.search_at = _NEVER
         self.outbox.clear()
@@ -653,6 +720,8 @@ class ClientSession:
             else:
                 self._fail_or_await_fence(call, lost_in_flight(str(error)), now)
         self._waiting.extendleft(reversed(repeated))
+        if is_handshake and (refusal := self._reconnects.final_refusal(endpoint)):
+            self._fail_all_calls(refusal)
         if not (self._waiting or self._retries or self.watches.active):
             self.state = SessionState.IDLE
             self._timer_at = _NEVER
@@ -671,7 +740,7 @@ class ClientSession:
         Unless a lease is at stake, wait for the writes in flight first, since the member may only be slow.
         """
         is_ready = self.state is SessionState.READY
-        if not is_ready or len(self.options.endpoints) < 2 or self._liveness.is_new(now):
+        if not is_ready or not self.members.has_several or self._liveness.is_new(now):
             return
         if is_urgent or not self._has_inflight_write():
             self._end_connection(NotConnected(f"{self._endpoint}: {error}"), now)
@@ -686,7 +755,7 @@ class ClientSession:
 
     def _should_leave_learner(self, error: ZetcdError) -> bool:
         """Return whether the error came from a learner and there is another endpoint to try."""
-        return isinstance(error, NotSupportedForLearner) and len(self.options.endpoints) > 1
+        return isinstance(error, NotSupportedForLearner) and self.members.has_several
 
     def _has_inflight_write(self) -> bool:
         return not all(call.is_idempotent for call in self._inflight.values())
@@ -756,6 +825,7 @@ class ClientSession:
             reason = f"unresponsive for {now - self._liveness.last_received:.1f} s"
             self._end_connection(NotConnected(f"{self._endpoint}: {reason}"), now)
             return
+        self._ask_for_members(now)
         if self._liveness.needs_ping(now):
             self.outbox.append(pack_frame(_PING, 0))
         self._timer_at = self._liveness.next_check(now)

@@ -21,6 +21,7 @@ import zmq
 from zetcd.client.connection import SessionState
 from zetcd.client.curve import Keyring
 from zetcd.client.forks import OwnerProcess, keep_inherited
+from zetcd.client.membership import Membership
 from zetcd.client.options import ClientOptions, is_web
 from zetcd.client.ports import PortDiagnoser
 from zetcd.client.search import LeaderSearch
@@ -164,7 +165,7 @@ class Link(Protocol):
     def disconnect_reason(self) -> str:
         """Return the reason for the disconnect, or "" if the connection has not been lost."""
 
-    def search(self, now: float) -> str | None:
+    def search(self, members: Membership, now: float) -> str | None:
         """Take a step of the search for a better endpoint, which ends with the connection. See `LeaderSearch.step`."""
 
     def disconnect(self) -> None:
@@ -423,11 +424,11 @@ class Transport:
             "" if self._permanent_failure else _LOST_EVENTS.get(kind, "the connection was closed")
         )
 
-    def search(self, now: float) -> str | None:
+    def search(self, members: Membership, now: float) -> str | None:
         if self._search is None:
             # Share the keys, because their files may have become unreadable.
             self._search = LeaderSearch(Transport(self.options, lambda: 0, self._keyring))
-        return self._search.step(self._endpoint, now)
+        return self._search.step(self._endpoint, members, now)
 
     def disconnect(self, linger_ms: int = 0) -> None:
         """Close any open sockets."""

@@ -31,9 +31,9 @@ ENDPOINTS = ("tcp://a:1", "tcp://b:1", "tcp://c:1")
 class Dialogue:
     """A client session with a manual clock, and helpers for exchanging frames with it."""
 
-    def __init__(self, endpoints: tuple[str, ...] = ENDPOINTS, **options: float) -> None:
+    def __init__(self, endpoints=ENDPOINTS, *, follows_members=False, **options) -> None:
         self.now = 100.0
-        chosen = ClientOptions(endpoints=endpoints, **options)  # type: ignore[arg-type]
+        chosen = ClientOptions(endpoints=endpoints, follows_members=follows_members, **options)
         self.session = ClientSession(chosen, random.Random(1))
 
     def call(self, request: Request, timeout: float = 5.0) -> Call:

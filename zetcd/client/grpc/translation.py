@@ -6,6 +6,7 @@ back into a frame.
 
     HELLO               Authenticate, if a user is set but has no token → RES for request 0, containing the token;
                         then Status, which identifies the member → WELCOME
+    HELLO (greeting)    a Watch of an empty range, whose refusal has the cluster id even without a login → WELCOME
     REQ                 the matching method in `METHODS` → RES or ERR
     REQ (snapshot)      the next messages from a Maintenance.Snapshot stream → RES
     WATCH               a Watch call for each stream
@@ -34,6 +35,7 @@ from zetcd.api.calls import CALLS
 from zetcd.api.http2.codes import GrpcStatus
 from zetcd.api.protobuf import decode, encode
 from zetcd.client.call import is_idempotent
+from zetcd.client.connection import GREETING
 from zetcd.client.grpc.connection import (
     CallEnded,
     Connection,
@@ -237,9 +239,16 @@ class GrpcAdapter:
     """Adapts an etcd API connection for use by a single native protocol session."""
 
     def __init__(
-        self, connection: Connection, *, user: str = "", password: str = "", stale_token: str = ""
+        self,
+        connection: Connection,
+        *,
+        user: str = "",
+        password: str = "",
+        stale_token: str = "",
+        needs_cluster_id: bool = False,
     ) -> None:
         self._connection = connection
+        self._needs_cluster_id = needs_cluster_id
         #: A token that the handshake replaces by logging in, if it has a password.
         self._stale_token = stale_token
         #: The user to log in as during the session handshake. Subsequent logins are handled by the session.
@@ -266,7 +275,7 @@ class GrpcAdapter:
         for frame in frames:
             header, body = unpack_header(frame), memoryview(frame)[HEADER_BYTES:]
             if header.type == FrameType.HELLO:
-                self._hello(_decode_hello(body).token)
+                self._hello(_decode_hello(body))
             elif header.type == FrameType.REQ:
                 self._request(header, _decode_request(body))
             elif header.type == FrameType.WATCH:
@@ -282,17 +291,23 @@ class GrpcAdapter:
                     self._frames.append(pack_frame(FrameType.PONG, 0))
         self._close_when_idle()
 
-    def _hello(self, token: str) -> None:
+    def _hello(self, hello: ClientHello) -> None:
         """Start the session handshake.
 
         Reuse the token from an earlier connection if there is one, because logging in is expensive for the server.
         """
-        if token:
-            self._metadata = {"token": token}
-        if self._user and token in ("", self._stale_token):
+        if hello.token:
+            self._metadata = {"token": hello.token}
+        if GREETING in hello.features:
+            self._greet()
+        elif self._user and hello.token in ("", self._stale_token):
             self._authenticate()
         else:
             self._start_handshake_call(STATUS)
+
+    def _greet(self) -> None:
+        message = bytes_field(_CREATE, encode(WatchCreateRequest(0, b"b", b"a")))
+        self._calls[self._connection.call(WATCH, message, {}, ends=False)] = _HandshakeCall(WATCH)
 
     def _authenticate(self) -> None:
         self._metadata = {}
@@ -410,6 +425,10 @@ class GrpcAdapter:
                 self._on_watch(call, event.message)
             elif isinstance(call, _Snapshot):
                 self._on_snapshot(event.stream_id, call, event.message)
+            elif isinstance(call, _HandshakeCall) and call.path == WATCH:
+                del self._calls[event.stream_id]
+                self._connection.cancel(event.stream_id)
+                self._welcome(event.message, "")
             elif call is not None:
                 call.response = event.message
         else:
@@ -441,7 +460,9 @@ class GrpcAdapter:
                 self._goaway_reason = event.status.message or "the server closed a watch stream"
 
     def _on_handshake(self, call: _HandshakeCall, event: CallEnded) -> None:
-        if event.status.code is not Code.OK:
+        if call.path == WATCH:
+            self._welcome(b"", "")  # The cluster id stays unknown.
+        elif event.status.code is not Code.OK:
             self._on_handshake_error(call, error_body(event.status))
         elif call.path == AUTHENTICATE:
             self._user = ""
@@ -450,7 +471,7 @@ class GrpcAdapter:
         elif self._user and self._is_token_ahead(decode(StatusResponse, call.response)):
             self._authenticate()
         else:
-            self._welcome(call.response)
+            self._welcome(call.response, decode(StatusResponse, call.response).version)
 
     def _is_token_ahead(self, status: StatusResponse) -> bool:
         """Return whether the token was issued at a log index that the server has not reached, as after a restore.
@@ -468,14 +489,16 @@ class GrpcAdapter:
         elif call.path == STATUS and not self._has_password and error.number in _NO_USER:
             # Open the session anyway, because the client may log in later. Until it does, errors are reported on
             # individual calls.
-            self._welcome(b"")
+            if self._needs_cluster_id:
+                self._greet()
+            else:
+                self._welcome(b"", "")
         else:
             # Pass the error to the session, which decides whether to retry this endpoint.
             self._refuse(0, error)
 
-    def _welcome(self, response: bytes) -> None:
-        """Open the session with a WELCOME frame built from the member's status response."""
-        status = decode(StatusResponse, response)
+    def _welcome(self, response: bytes, version: str) -> None:
+        """Open the session with a WELCOME frame that has the ids from the header of ``response``."""
         header = dict(read_fields(response)).get(1, b"")
         assert isinstance(header, bytes)
         ids = dict(read_fields(header))
@@ -488,7 +511,7 @@ class GrpcAdapter:
             member_id=cast(int, ids.get(2, 0)),
             member_name="",
             session_id=0,
-            server_version=status.version,
+            server_version=version,
             request_bytes_max=_REQUEST_BYTES_MAX,
             txn_ops_max=_TXN_OPS_MAX,
             requests_inflight_max=min(self._connection.calls_max, _REQUESTS_INFLIGHT_MAX),

@@ -14,6 +14,7 @@ from zetcd.client.grpc.carrier import Relay
 from zetcd.client.grpc.connection import Connection
 from zetcd.client.grpc.translation import GrpcAdapter
 from zetcd.client.key_files import KeyFiles
+from zetcd.client.membership import Membership
 from zetcd.client.options import ClientOptions, uses_tls
 from zetcd.client.transport import not_connected
 from zetcd.client.web import TlsOptions, parse_web_address, socket_path_of
@@ -93,6 +94,7 @@ class GrpcTransport:
             user=options.user,
             password=options.password,
             stale_token=self._unanswered_tokens.get(endpoint, ""),
+            needs_cluster_id=options.is_following,
         )
         self.number = number
         self._endpoint = endpoint
@@ -169,7 +171,7 @@ class GrpcTransport:
         except OSError:
             return True
 
-    def search(self, now: float) -> str | None:
+    def search(self, members: Membership, now: float) -> str | None:
         """Find nothing. On the etcd API, a member without a leader refuses calls, and the session moves on."""
         return ""
 

@@ -106,6 +106,7 @@ class Flags:
     """The global flags. All durations are in seconds."""
 
     endpoints: str = "tcp://127.0.0.1:2382"
+    follow_members: bool | None = None
     write_out: str = "simple"
     hex: bool = False
     debug: bool = False
@@ -148,6 +149,10 @@ _LONG_SECONDS: Final = 600.0
 _WITHOUT_DEADLINE: Final = frozenset(
     ("check", "elect", "lock", "make-mirror", "role", "txn", "user", "watch")
 ) | {"lease keep-alive", "lease list", "lease timetolive"}
+#: The commands that follow the membership.
+_LONG_RUNNING: Final = frozenset(
+    ("elect", "lease keep-alive", "lock", "make-mirror", "top", "watch")
+)
 #: The commands that would find out only after their work that they cannot print a table.
 _WITHOUT_TABLE: Final = frozenset(
     ("alarm", "del", "elect", "lease", "move-leader", "put", "role", "txn", "user", "watch")
@@ -174,6 +179,8 @@ class Cli:
     _scheme: str | None = None
     #: The part of the command timeout that was used before the dialling, such as for probes.
     spent_seconds: float = 0.0
+    #: Whether `client` may follow the membership.
+    is_long_running: bool = False
 
     def check(self) -> None:
         """Reject unsupported flags instead of silently ignoring them.
@@ -196,6 +203,7 @@ class Cli:
                     value = "(hidden)"
                 sys.stderr.write(f"{variable_of(name)}={value}\n")
         self._replace_zero_timeouts()
+        self.is_long_running = _is_running(_LONG_RUNNING)
 
     def read_variables(self, names: Sequence[str] = ()) -> None:
         """Give each flag that is not on the command line the value of its variable. ``names`` limits the flags."""
@@ -333,6 +341,7 @@ class Cli:
                 flags = replace(flags, cacert="", cert="", key="", insecure_skip_tls_verify=False)
         return ClientOptions(
             endpoints=urls,
+            follows_members=False,
             timeout=flags.command_timeout,
             connect_timeout=flags.dial_timeout,
             client="zetcdctl",
@@ -388,7 +397,10 @@ class Cli:
     def client(self) -> Client:
         """The client for this invocation, created on first use."""
         if not self._clients:
-            self._clients.append(self.connect(self.options(self._other_members())))
+            options = self.options(self._other_members())
+            if self.is_long_running:
+                options = replace(options, follows_members=self.flags.follow_members)
+            self._clients.append(self.connect(options))
         return self._clients[0]
 
     def _other_members(self) -> list[str]:

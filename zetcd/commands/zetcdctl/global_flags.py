@@ -14,6 +14,8 @@ from zetcd.commands.flag_parser import DURATION, INTEGER, LIST, REFUSED, SWITCH,
 GLOBAL_FLAGS = {
     Flag("endpoints", LIST): "comma-separated list of endpoints; use tcp://host:2382 for the native protocol, and "
     "http:// or https:// for the etcd API",
+    Flag("follow-members", SWITCH): "let long-running commands turn to the members' advertised URLs when none of "
+    "the endpoints serves (default: true with several endpoints)",
     Flag("write-out"): "output format (fields, json, simple, table)",
     Flag("hex", SWITCH): "print byte strings as hex encoded strings",
     Flag("debug", SWITCH): "print the effective global flags to stderr",

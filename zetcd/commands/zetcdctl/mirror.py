@@ -275,7 +275,9 @@ def make_mirror(cli: Cli, destination: tuple[str, ...], **flags: Unpack[MirrorFl
     prefix = flags["prefix"]
     kept = b"" if flags["no_dest_prefix"] else prefix
     given = {"endpoints"} | (cli.given & {"dial_timeout", "command_timeout"})
-    target = Cli(_flags_of_target(cli.flags, destination[0], flags), given, profile={})
+    target = Cli(
+        _flags_of_target(cli.flags, destination[0], flags), given, profile={}, is_long_running=True
+    )
     with closing(target), suppress(Stopped), stoppable():
         twins = None if flags["no_leases"] else TwinLeases(cli.client, target.client)
         new_prefix = flags["dest_prefix"] or kept
@@ -312,6 +314,7 @@ def _run(mirror: Mirror, start: Revision, *, merges: bool) -> None:
 def _flags_of_target(own: Flags, endpoint: str, flags: MirrorFlags) -> Flags:
     return Flags(
         endpoints=endpoint,
+        follow_members=own.follow_members,
         dial_timeout=own.dial_timeout,
         command_timeout=own.command_timeout,
         insecure_transport=flags["dest_insecure_transport"],
