@@ -185,15 +185,8 @@ func (c *Cache) list(ctx context.Context, s *session) (map[string]string, int64,
 // follow applies the changes of a feed, and returns the reason why it ended.
 func (c *Cache) follow(life context.Context, source feed) error {
 	defer source.watch.Close()
-	ctx, cancel := context.WithCancel(life)
+	ctx, cancel := source.session.bound(life)
 	defer cancel()
-	go func() {
-		select {
-		case <-source.session.done:
-			cancel()
-		case <-ctx.Done():
-		}
-	}()
 	for life.Err() == nil {
 		response, err := source.watch.Next(ctx)
 		if source.session.hasEnded() { // The response may already come from the next session.

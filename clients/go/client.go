@@ -51,7 +51,7 @@ type Config struct {
 	// ResponseBytesMax limits the memory used by a single response or by the events of a single revision. If zero, it
 	// defaults to 1 GiB.
 	ResponseBytesMax int
-	// Logger receives background events about sessions, fences and lost leases. It must not call the client.
+	// Logger receives background events about sessions, fences, leases and recipes. It must not call the client.
 	// nil = nothing is logged.
 	Logger *slog.Logger
 }

@@ -7,7 +7,7 @@
 // A [Client] communicates with one member at a time, and fails over to the next if that member crashes, hangs, shuts
 // down or has no leader. A [Watch] resumes after a failover without missing or duplicating events. A [Lease] is kept
 // alive automatically, and is used to acquire locks and to campaign in elections. A [Cache] keeps a local copy of a
-// prefix.
+// prefix. [Client.Register] keeps a key registered, and [Client.Lead] runs a function while this process leads.
 //
 // # Errors
 //
@@ -31,6 +31,7 @@
 //	watch               one watch, across sessions
 //	kv, txn, lease      what a client can do
 //	lock, election      recipes made of that
+//	lead, registration  recipes that start over after a loss
 //	cache               a local copy of a prefix
 //	cache_updates       tells its readers of changes
 //	claim               the key of a lock, and its clean-up

@@ -57,3 +57,28 @@ func ExampleLease_Lock() {
 	defer lock.Release(ctx)
 	fmt.Println("writing with the token", lock.Token)
 }
+
+func ExampleClient_Register() {
+	ctx := context.Background()
+	client, _ := zetcd.New(zetcd.Config{})
+	defer client.Close()
+	registration, err := client.Register(ctx, "services/web/1", "10.0.0.7:80", zetcd.RegisterOptions{})
+	if err != nil {
+		log.Fatal(err)
+	}
+	defer registration.Close(ctx)
+	fmt.Println(registration.IsRegistered())
+}
+
+func ExampleClient_Lead() {
+	client, _ := zetcd.New(zetcd.Config{})
+	defer client.Close()
+	schedule := func(ctx context.Context, leader *zetcd.Ownership) error {
+		fmt.Println("leading with the token", leader.Token)
+		<-ctx.Done()
+		return nil
+	}
+	if err := client.Lead(context.Background(), "scheduler", zetcd.LeadOptions{Value: "web-1"}, schedule); err != nil {
+		log.Print(err)
+	}
+}

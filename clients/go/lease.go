@@ -8,8 +8,17 @@ import (
 	"time"
 )
 
-// renewPause is the delay before retrying a failed lease renewal.
-const renewPause = 500 * time.Millisecond
+const (
+	// renewalsPerTTL leaves time for another renewal if one times out.
+	renewalsPerTTL = 3
+	// renewPause is the delay before retrying a failed lease renewal.
+	renewPause = 500 * time.Millisecond
+)
+
+// untilRenewal returns the delay before renewing a lease that is certain for the remaining time.
+func untilRenewal(ttl, remaining time.Duration) time.Duration {
+	return remaining - ttl + ttl/renewalsPerTTL
+}
 
 // Grant creates a lease that is not renewed automatically. Use [Client.Lease] for a lease that is kept alive. The
 // TTL is rounded up to whole seconds, and the server may increase it. The response contains the effective TTL.
@@ -94,28 +103,34 @@ func (l *Lease) Done() <-chan struct{} { return l.life.Done() }
 // Close still tries for up to one more second.
 func (l *Lease) Close(ctx context.Context) error {
 	l.end()
-	err := l.revoke(ctx)
+	err := withGrace(ctx, func(ctx context.Context) error { return l.client.ensureRevoked(ctx, l.ID) })
+	if err == nil {
+		l.isGone.Store(true)
+	}
+	return err
+}
+
+// withGrace runs a cleanup, and gives it one more second if it fails and ctx is done.
+func withGrace(ctx context.Context, clean func(context.Context) error) error {
+	err := clean(ctx)
 	if err != nil && ctx.Err() != nil {
 		grace, cancel := context.WithTimeout(context.WithoutCancel(ctx), abandonTime)
 		defer cancel()
-		if again := l.revoke(grace); again == nil || MayHaveHappened(again) {
+		if again := clean(grace); again == nil || MayHaveHappened(again) {
 			return again
 		}
 	}
 	return err
 }
 
-func (l *Lease) revoke(ctx context.Context) error {
-	err := repeat(ctx, func() error {
-		if err := l.client.Revoke(ctx, l.ID); !errors.Is(err, ErrLeaseNotFound) {
+// ensureRevoked revokes a lease, unless it is gone already.
+func (c *Client) ensureRevoked(ctx context.Context, lease int64) error {
+	return repeat(ctx, func() error {
+		if err := c.Revoke(ctx, lease); !errors.Is(err, ErrLeaseNotFound) {
 			return err
 		}
 		return nil
 	})
-	if err == nil {
-		l.isGone.Store(true)
-	}
-	return err
 }
 
 // endLease marks the [Lease] with the given ID as done. It is called before the client revokes the lease.
@@ -145,7 +160,7 @@ func (l *Lease) lose(reason string) {
 
 // keepAlive renews the lease until it is lost or closed.
 func (l *Lease) keepAlive() {
-	for pause := l.ttl / 3; ; pause = l.renew() {
+	for pause := untilRenewal(l.ttl, l.remaining()); ; pause = l.renew() {
 		sleep(l.life, min(pause, l.remaining()))
 		if l.life.Err() != nil {
 			break
@@ -158,7 +173,7 @@ func (l *Lease) keepAlive() {
 
 // renew attempts one renewal and returns the delay until the next attempt.
 func (l *Lease) renew() time.Duration {
-	begun, patience := time.Now(), max(l.ttl/3, 100*time.Millisecond)
+	begun, patience := time.Now(), max(l.ttl/renewalsPerTTL, 100*time.Millisecond)
 	ctx, cancel := context.WithTimeout(l.life, min(patience, l.remaining()))
 	defer cancel()
 	renewed, err := l.client.KeepAliveOnce(ctx, l.ID)
@@ -172,7 +187,7 @@ func (l *Lease) renew() time.Duration {
 		return renewPause
 	}
 	l.expiry = begun.Add(time.Duration(renewed.TTL) * time.Second)
-	return l.ttl / 3
+	return l.ttl / renewalsPerTTL
 }
 
 func (l *Lease) remaining() time.Duration {

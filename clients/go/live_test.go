@@ -35,6 +35,14 @@ func TestLive(t *testing.T) {
 	t.Run("cache", func(t *testing.T) { liveCache(t, config, prefix+"cache/") })
 	t.Run("lock", func(t *testing.T) { liveLock(t, c, prefix+"lock") })
 	t.Run("election", func(t *testing.T) { liveElection(t, c, prefix+"election") })
+	for name, recipe := range map[string]func(*testing.T, Config, string){
+		"lead": liveLeadAgain, "slow-leader": liveSlowLeader, "register": liveRegister,
+	} {
+		t.Run(name, func(t *testing.T) {
+			t.Parallel()
+			recipe(t, config, prefix+name)
+		})
+	}
 }
 
 func liveKeys(t *testing.T, c *Client, prefix string) {

@@ -232,28 +232,39 @@ func (o *Ownership) advance(ctx context.Context) (bool, error) {
 		return false, err
 	}
 	if len(found.KVs) > 0 {
-		return false, c.waitDeleted(ctx, string(found.KVs[0].Key), found.Header.Revision)
+		_, err := c.waitDeleted(ctx, string(found.KVs[0].Key), found.Header.Revision)
+		return false, err
 	}
 	own, err := c.Get(ctx, o.Key)
-	if err == nil && (len(own.KVs) == 0 || own.KVs[0].CreateRevision != o.Token) {
-		err = failure(ErrLeaseLost, codeFailedPrecondition, RetryNever, "the key "+o.Key+" was deleted")
+	if err == nil && !o.isIn(own) {
+		err = o.deleted()
 	}
 	return err == nil, err
 }
 
-func (c *Client) waitDeleted(ctx context.Context, key string, revision int64) error {
+// isIn reports whether a read of the owner's key has found the key that it created.
+func (o *Ownership) isIn(found *RangeResponse) bool {
+	return len(found.KVs) > 0 && found.KVs[0].CreateRevision == o.Token
+}
+
+func (o *Ownership) deleted() error {
+	return failure(ErrLeaseLost, codeFailedPrecondition, RetryNever, "the key "+o.Key+" was deleted")
+}
+
+// waitDeleted returns true once the key is deleted after revision. After a compaction, the caller must look again.
+func (c *Client) waitDeleted(ctx context.Context, key string, revision int64) (bool, error) {
 	w, err := c.Watch(ctx, key, WithRevision(revision+1), WithFilter(WatchFilterNoput))
 	if err != nil {
-		return err
+		return false, err
 	}
 	defer w.Close()
 	for {
 		response, err := w.Next(ctx)
 		if errors.Is(err, ErrCompacted) {
-			return nil // The caller looks again.
+			return false, nil
 		}
 		if err != nil || len(response.Events) > 0 {
-			return err
+			return err == nil, err
 		}
 	}
 }

@@ -146,6 +146,19 @@ func (s *session) hasEnded() bool {
 	}
 }
 
+// bound returns a copy of ctx that is also canceled when the session ends.
+func (s *session) bound(ctx context.Context) (context.Context, context.CancelFunc) {
+	ctx, cancel := context.WithCancel(ctx)
+	go func() {
+		select {
+		case <-s.done:
+			cancel()
+		case <-ctx.Done():
+		}
+	}()
+	return ctx, cancel
+}
+
 func (s *session) lost(format string, arguments ...any) error {
 	return failure(ErrNotConnected, codeUnavailable, RetrySafe, s.address, fmt.Sprintf(format, arguments...))
 }

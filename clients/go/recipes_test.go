@@ -1,0 +1,233 @@
+package zetcd
+
+import (
+	"context"
+	"errors"
+	"testing"
+	"testing/synctest"
+	"time"
+)
+
+// shortTTL lets a loss be noticed soon, and still outlasts a busy machine.
+const shortTTL = 6 * time.Second
+
+func must[T any](value T, err error) T {
+	if err != nil {
+		panic(err)
+	}
+	return value
+}
+
+// turn is one call of a leader's function, which returns what the test sends to result.
+type turn struct {
+	context.Context
+	own    *Ownership
+	result chan<- error
+}
+
+// startLeading runs Lead, and returns its turns and its result.
+func startLeading(ctx context.Context, t *testing.T, c *Client, name string, o LeadOptions) (<-chan turn, <-chan error) {
+	turns, ended := make(chan turn, 1), make(chan error, 1)
+	go func() {
+		defer close(turns)
+		ended <- c.Lead(ctx, name, o, func(ctx context.Context, own *Ownership) error {
+			result := make(chan error)
+			turns <- turn{ctx, own, result}
+			select {
+			case err := <-result:
+				return err
+			case <-t.Context().Done():
+				return nil
+			}
+		})
+	}()
+	return turns, ended
+}
+
+func (u turn) expectCancellation(t *testing.T, cause error) {
+	t.Helper()
+	if <-u.Done(); !errors.Is(context.Cause(u), cause) {
+		t.Errorf("the function was canceled by %v", context.Cause(u))
+	}
+}
+
+func liveLeadAgain(t *testing.T, config Config, name string) {
+	c := startClient(t, config)
+	turns, ended := startLeading(t.Context(), t, c, name, LeadOptions{Value: "ann"})
+	var token int64
+	for _, depose := range []func(*Ownership) error{
+		func(own *Ownership) error { _, err := c.Delete(t.Context(), own.Key); return err },
+		func(own *Ownership) error { return startClient(t, config).Revoke(t.Context(), own.lease.ID) },
+	} {
+		u := <-turns
+		leader := must(c.Leader(t.Context(), name))
+		if u.own.Token <= token || leader.CreateRevision != u.own.Token || string(leader.Value) != "ann" {
+			t.Errorf("after token %d, it has %d and the leader is %+v", token, u.own.Token, leader)
+		}
+		token = u.own.Token
+		if err := depose(u.own); err != nil {
+			t.Fatal(err)
+		}
+		u.expectCancellation(t, ErrLeaseLost)
+		u.result <- errors.New("an echo")
+	}
+	failed := errors.New("the work failed")
+	(<-turns).result <- failed
+	if err := <-ended; err != failed {
+		t.Errorf("Lead returns %v", err)
+	}
+	if _, err := c.Leader(t.Context(), name); !errors.Is(err, ErrElectionNoLeader) {
+		t.Errorf("after the function has failed: %v", err)
+	}
+}
+
+func liveSlowLeader(t *testing.T, config Config, name string) {
+	c, other := startClient(t, config), startClient(t, config)
+	ctx, cancel := context.WithCancel(t.Context())
+	defer cancel()
+	turns, ended := startLeading(ctx, t, c, name, LeadOptions{TTL: shortTTL})
+	slow := <-turns
+	nextTurns, nextEnded := startLeading(t.Context(), t, other, name, LeadOptions{})
+	cancel()
+	slow.expectCancellation(t, context.Canceled)
+	canceledAt := time.Now()
+	eventually(t, func() bool { return time.Now().Add(slow.own.lease.remaining()).After(canceledAt.Add(shortTTL)) })
+	if leader := must(c.Leader(t.Context(), name)); leader.CreateRevision != slow.own.Token || len(nextTurns) > 0 {
+		t.Errorf("%+v leads while the function still runs", leader)
+	}
+	slow.result <- nil
+	if err := <-ended; !errors.Is(err, context.Canceled) {
+		t.Errorf("Lead returns %v", err)
+	}
+	next := <-nextTurns
+	_ = other.Close()
+	next.expectCancellation(t, ErrClosed)
+	next.result <- nil
+	if err := <-nextEnded; !errors.Is(err, ErrClosed) {
+		t.Errorf("Lead returns %v", err)
+	}
+}
+
+func liveRegister(t *testing.T, config Config, key string) {
+	c, changes := startClient(t, config), make(chan string, 10)
+	r := must(c.Register(t.Context(), key, "here", RegisterOptions{
+		TTL: shortTTL, OnLost: func() { changes <- "lost" }, OnRestored: func() { changes <- "restored" },
+	}))
+	expectReturn := func(lease int64, isSameLease bool) {
+		t.Helper()
+		if got := <-changes + " " + <-changes; got != "lost restored" || !r.IsRegistered() {
+			t.Errorf("it was %s", got)
+		}
+		kv := must(c.Get(t.Context(), key)).KVs[0]
+		if string(kv.Value) != "here" || kv.Lease != r.LeaseID() || (kv.Lease == lease) != isSameLease {
+			t.Errorf("%+v follows the lease %d", kv, lease)
+		}
+	}
+	first := r.LeaseID()
+	must(c.Delete(t.Context(), key))
+	expectReturn(first, true)
+	if err := c.Revoke(t.Context(), first); err != nil {
+		t.Fatal(err)
+	}
+	expectReturn(first, false)
+	must(c.Put(t.Context(), key, "detached"))
+	if err := r.Close(t.Context()); err != nil || r.IsRegistered() || len(must(c.Get(t.Context(), key)).KVs) > 0 {
+		t.Errorf("the key outlives Close, which says %v", err)
+	}
+}
+
+// electing is a member at which every campaign wins. It answers renewals with renew.
+func electing(t *testing.T, renew func(p *peer, id uint64)) *gateway {
+	own := &RangeResponse{Header: testHeader, KVs: []KeyValue{{CreateRevision: testHeader.Revision}}}
+	return startGateway(t, func(p *peer, h frameHeader, m Message) {
+		switch m.(type) {
+		case *LeaseGrantRequest:
+			p.send(frameRes, h.requestID, &LeaseGrantResponse{Header: testHeader, ID: 11, TTL: 2})
+		case *LeaseKeepAliveRequest:
+			renew(p, h.requestID)
+		case *LeaseRevokeRequest:
+			p.refuse(h.requestID, ErrLeaseNotFound)
+		case *PutRequest:
+			p.send(frameRes, h.requestID, &PutResponse{Header: testHeader})
+		case *RangeRequest:
+			p.send(frameRes, h.requestID, own)
+		case *TxnRequest:
+			p.send(frameRes, h.requestID, &TxnResponse{Header: testHeader, Succeeded: true, Responses: []OperationResponse{own, own}})
+		}
+	})
+}
+
+func TestALeaderThatCannotRenewIsCanceledAndKeepsTrying(t *testing.T) {
+	t.Parallel()
+	renewals := make(chan struct{}, 1)
+	c := startClient(t, Config{}, electing(t, func(*peer, uint64) { signal(renewals) }))
+	turns, _ := startLeading(t.Context(), t, c, "e", LeadOptions{TTL: 2 * time.Second, Grace: 900 * time.Millisecond})
+	u := <-turns
+	u.expectCancellation(t, errLeaseUncertain)
+	<-u.own.lease.Done()
+	for range 3 { // Two may be from before the expiry.
+		<-renewals
+	}
+	u.result <- nil
+	if again := <-turns; again.own == nil {
+		t.Error("it has not campaigned again")
+	}
+}
+
+func TestALeaderIsCanceledOneGraceBeforeItsLeaseCanExpire(t *testing.T) {
+	for grace, want := range map[time.Duration]time.Duration{0: 16 * time.Second, 9 * time.Second: 11 * time.Second} {
+		synctest.Test(t, func(t *testing.T) {
+			start, life := time.Now(), t.Context()
+			lease := &Lease{life: life, ttl: defaultLeadTTL, expiry: start.Add(defaultLeadTTL)}
+			leader := term{client: &Client{life: life}, lease: lease, options: LeadOptions{Grace: grace}}
+			if err := leader.awaitDoubt(life); err != errLeaseUncertain || time.Since(start) != want {
+				t.Errorf("with the grace %v: %v after %v", grace, err, time.Since(start))
+			}
+		})
+	}
+}
+
+func TestARegistrationThatCannotRenewIsLost(t *testing.T) {
+	t.Parallel()
+	c, lost := startClient(t, Config{}, electing(t, func(*peer, uint64) {})), make(chan struct{})
+	r := must(c.Register(t.Context(), "a", "", RegisterOptions{OnLost: func() {
+		_ = c.Close()
+		close(lost)
+	}}))
+	if <-lost; r.remaining() > 0 {
+		t.Errorf("it was lost with %v left", r.remaining())
+	}
+}
+
+func TestLeadOutlastsAStandbyButNotADenial(t *testing.T) {
+	refusals := make(chan *Error, 3)
+	for _, each := range []*Error{ErrIsStandby, ErrUnknownOutcome, ErrPermissionDenied} {
+		refusals <- each
+	}
+	c := startClient(t, Config{}, startGateway(t, func(p *peer, h frameHeader, m Message) {
+		if _, ok := m.(*LeaseGrantRequest); ok {
+			p.refuse(h.requestID, <-refusals)
+		}
+	}))
+	if _, ended := startLeading(t.Context(), t, c, "e", LeadOptions{}); !errors.Is(<-ended, ErrPermissionDenied) {
+		t.Errorf("Lead has ended with %d refusals to go", len(refusals))
+	}
+}
+
+func TestRecipesRefuseBadOptions(t *testing.T) {
+	c := startClient(t, Config{}, startGateway(t, func(_ *peer, _ frameHeader, m Message) { t.Errorf("it sends %T", m) }))
+	work := func(context.Context, *Ownership) error { return nil }
+	_, bareTTL := c.Register(t.Context(), "a", "", RegisterOptions{TTL: 10})
+	for i, err := range []error{
+		bareTTL,
+		c.Lead(t.Context(), "e", LeadOptions{}, nil),
+		c.Lead(t.Context(), "e", LeadOptions{TTL: 10}, work),
+		c.Lead(t.Context(), "e", LeadOptions{Grace: 2}, work),
+		c.Lead(t.Context(), "e", LeadOptions{Grace: -time.Second}, work),
+		c.Lead(t.Context(), "e", LeadOptions{Grace: 10 * time.Second}, work),
+	} {
+		if e, ok := errors.AsType[*Error](err); !ok || e.Code != codeInvalidArgument {
+			t.Errorf("case %d: %v", i, err)
+		}
+	}
+}
