@@ -1,5 +1,15 @@
 /** Helpers for handling caller-supplied abort signals. */
 import { setMaxListeners } from "node:events";
+import { setTimeout as sleep } from "node:timers/promises";
+
+/** The maximum delay that Node.js timers support. */
+export const TIMER_MS_MAX = 2 ** 31 - 1;
+
+/** Resolves to true after `milliseconds`, or after `TIMER_MS_MAX` at most, and to false once `signal` is aborted. */
+export async function pause(milliseconds: number, signal: AbortSignal): Promise<boolean> {
+  await sleep(Math.min(milliseconds, TIMER_MS_MAX), undefined, { signal }).catch(() => undefined);
+  return !signal.aborted;
+}
 
 /** Calls `listener` when `signal` is aborted. Returns a function that removes the listener. */
 export function onAbort(signal: AbortSignal | undefined, listener: () => void): () => void {

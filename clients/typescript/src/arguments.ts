@@ -17,6 +17,10 @@ export function flag(name: string, value: unknown = false): boolean {
   throw invalidArgument(`${name}: expected true or false, not ${typeof value}`);
 }
 
+export function callable(name: string, value: unknown): void {
+  if (typeof value !== "function") throw invalidArgument(`${name}: expected a function, not ${typeof value}`);
+}
+
 /** Returns `value` unless it is missing. The codec would otherwise send the field's default, such as an empty value. */
 export function required<Value>(name: string, value: Value): Value {
   if (value === undefined || value === null) throw invalidArgument(`${name}: there is none`);

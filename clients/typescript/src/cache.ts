@@ -4,9 +4,7 @@
  * After a reconnect, the cache loads the prefix again instead of resuming its watch. A restored cluster can reuse both
  * its id and its revisions, so a resumed watch would not notice the restore.
  */
-import { setTimeout as sleep } from "node:timers/promises";
-
-import { onAbort, until } from "./abort.js";
+import { onAbort, pause, until } from "./abort.js";
 import { only } from "./arguments.js";
 import { Backlog, valueOf, type CacheChange } from "./backlog.js";
 import type { Context } from "./claim.js";
@@ -175,7 +173,7 @@ export class PrefixCache implements Iterable<[Buffer, Buffer]> {
         watch = undefined;
         if (this.#session.connector.state === "closed") this.#end(closed());
         else this.#fail(error);
-        await sleep(backoff(PAUSE_MS, failures++), undefined, { signal }).catch(() => undefined);
+        await pause(backoff(PAUSE_MS, failures++), signal);
       }
     }
   }

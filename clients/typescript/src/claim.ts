@@ -22,6 +22,8 @@ const RETRY_MS = [10, SWEEP_MS] as const;
 export interface Context {
   readonly client: Client;
   readonly settings: Settings;
+  /** Aborted when the client is closed. */
+  readonly closed: AbortSignal;
   /** The client's live leases, keyed by id. */
   readonly leases: Map<bigint, Lease>;
   /** Returns a counter that increases whenever an abandoned write is left unfenced and may still be applied. */

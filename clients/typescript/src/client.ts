@@ -7,6 +7,8 @@ import type { Context } from "./claim.js";
 import { fieldsOf } from "./codec.js";
 import { Dialer } from "./connection.js";
 import { now } from "./connector.js";
+import { closed } from "./errors.js";
+import { Candidate, type LeaderWork, type LeadOptions } from "./lead.js";
 import { Lease } from "./lease.js";
 import { Contender, findLeader, Leadership, Lock, observe, type LockOptions } from "./lock.js";
 import type {
@@ -29,6 +31,7 @@ import {
   type ClientOptions,
   type Settings,
 } from "./options.js";
+import { Registration, type RegisterOptions } from "./registration.js";
 import {
   bytesOf,
   DELETE_OPTIONS,
@@ -79,12 +82,19 @@ export class Client {
   readonly #settings: Settings;
   readonly #session: Session;
   readonly #context: Context;
+  readonly #closed = new AbortController();
 
   constructor(options: ClientOptions | string = {}) {
     this.#settings = settingsOf(typeof options === "string" ? { endpoints: options } : options);
     this.#session = new Session(this.#settings, new Dialer(this.#settings.keys));
     const missedFences = (): number => this.#session.fence.missed;
-    this.#context = { client: this, settings: this.#settings, leases: new Map(), missedFences };
+    this.#context = {
+      client: this,
+      settings: this.#settings,
+      closed: this.#closed.signal,
+      leases: new Map(),
+      missedFences,
+    };
   }
 
   /** The endpoint of the current or most recently used member. */
@@ -164,6 +174,14 @@ export class Client {
     return Lease.grant(this.#context, ttl, options);
   }
 
+  /**
+   * Writes a key that expires if this process dies, and writes it again whenever it is lost, until the registration is
+   * closed. It overwrites an existing key, so give each instance its own.
+   */
+  register(key: Bytes, value: Bytes = "", options: RegisterOptions = {}): Promise<Registration> {
+    return Registration.open(this.#context, key, value, options);
+  }
+
   /** Acquires the lock `name`, waiting until it becomes available. */
   async lock(name: Bytes, options: LockOptions = {}): Promise<Lock> {
     const contender = await Contender.enter(this.#context, name, options);
@@ -182,6 +200,15 @@ export class Client {
     const published = bytesOf(value);
     const contender = await Contender.enter(this.#context, name, options);
     return new Leadership(contender, (await contender.win(published, true)) ?? 0n);
+  }
+
+  /**
+   * Runs `work` whenever this process leads the election `name`. Its signal is aborted before the leadership can pass
+   * to another process. Once it has ended, the client campaigns again, through any outage. If `work` ends without
+   * having been canceled, the client resigns, and the call settles as `work` did.
+   */
+  async lead<Result>(name: Bytes, work: LeaderWork<Result>, options: LeadOptions = {}): Promise<Result> {
+    return new Candidate(this.#context, this.#session, name, work, options).run();
   }
 
   /** Returns the key and value of an election's current leader, or undefined if there is no leader. */
@@ -232,6 +259,7 @@ export class Client {
    */
   close(): void {
     this.#session.close();
+    this.#closed.abort(closed());
   }
 
   [Symbol.dispose](): void {

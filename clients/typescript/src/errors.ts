@@ -73,8 +73,13 @@ export class WatchCompactedError extends ZetcdError {
 }
 
 const UNKNOWN = 2;
+export const RESOURCE_EXHAUSTED = 8;
 export const UNAVAILABLE = 14;
 export const UNAUTHENTICATED = 16;
+
+export function hasReason(error: unknown, ...reasons: readonly ErrorReason[]): boolean {
+  return error instanceof ZetcdError && reasons.includes(error.reason);
+}
 
 export type Retry = "safe" | "ambiguous" | "never";
 

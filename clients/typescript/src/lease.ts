@@ -5,9 +5,9 @@ import { invalidArgument, ZetcdError } from "./errors.js";
 import { CALL_OPTIONS, type CallOptions } from "./options.js";
 
 /** A lease is renewed once this fraction of its TTL has elapsed. */
-const RENEW_SHARE = 1 / 3;
+export const RENEW_SHARE = 1 / 3;
 /** Delay in milliseconds before retrying a failed renewal. */
-const RETRY_MS = 500;
+export const RETRY_MS = 500;
 
 /** A lease that is renewed automatically until `revoke` or `abandon` is called. */
 export class Lease {
@@ -21,6 +21,7 @@ export class Lease {
   #renewTimer: NodeJS.Timeout | undefined;
   #isKept = true;
   #isGone = false;
+  #isPersistent = false;
 
   private constructor(context: Context, id: bigint, ttl: bigint, begun: number) {
     this.#context = context;
@@ -28,7 +29,8 @@ export class Lease {
     context.leases.set(id, this);
     this.ttl = Number(ttl);
     this.#renewed(ttl, begun);
-    this.#renewAfter(this.ttl * 1000 * RENEW_SHARE);
+    // The grant has used some of the TTL, and much of it if the client had to fail over.
+    this.#renewAfter(Math.max(begun + this.ttl * 1000 * RENEW_SHARE - performance.now(), 1));
   }
 
   static async grant(context: Context, ttl: number, options: CallOptions): Promise<Lease> {
@@ -85,9 +87,32 @@ export class Lease {
     }
   }
 
-  /** @internal Marks the lease as lost. */
+  /** @internal The time on the `performance.now()` clock until which the lease is certain to last. */
+  get expiry(): number {
+    return this.#expiry;
+  }
+
+  /** @internal Keeps renewing the lease even after it counts as lost, because the cluster may still have it. */
+  persist(): void {
+    this.#isPersistent = true;
+  }
+
+  /** @internal Replaces a lost lease. The result has the same id if the cluster still has the lease. */
+  async successor(options: CallOptions): Promise<Lease> {
+    this.end("the lease was not renewed in time");
+    const begun = performance.now();
+    const { ttl } = await this.#context.client.call({ kind: "LeaseKeepAliveRequest", id: this.id }, options);
+    return ttl > 0n ? new Lease(this.#context, this.id, ttl, begun) : Lease.grant(this.#context, this.ttl, options);
+  }
+
+  /** @internal Marks the lease as lost, and stops renewing it. */
   end(message: string): void {
     this.abandon();
+    this.#markLost(message);
+  }
+
+  #markLost(message: string): void {
+    if (this.#lost.signal.aborted) return;
     clearTimeout(this.#expiryTimer);
     this.#context.leases.delete(this.id);
     this.#lost.abort(new ZetcdError("LeaseNotFound", message, { code: 5 }));
@@ -121,7 +146,7 @@ export class Lease {
 
   async #renew(): Promise<void> {
     const begun = performance.now();
-    if (begun >= this.#expiry) return; // The expiry timer is due too.
+    if (begun >= this.#expiry && !this.#isPersistent) return; // The expiry timer is due too.
     const patience = Math.max(this.ttl * 1000 * RENEW_SHARE, 100);
     try {
       const { ttl } = await this.#context.client.call(
@@ -135,17 +160,18 @@ export class Lease {
         this.#lose("the lease was not renewed in time");
       } else {
         this.#renewed(ttl, begun);
-        this.#renewAfter(this.ttl * 1000 * RENEW_SHARE);
       }
+      this.#renewAfter(this.ttl * 1000 * RENEW_SHARE);
     } catch (error) {
       if (error instanceof ZetcdError && error.reason === "ClientClosed") this.end("the client is closed");
-      else if (!this.#lost.signal.aborted) this.#renewAfter(RETRY_MS);
+      else this.#renewAfter(RETRY_MS);
     }
   }
 
   #lose(message: string): void {
+    if (this.#isGone || !this.#isPersistent) this.abandon();
     if (this.#lost.signal.aborted) return;
     this.#context.settings.log("warn", "lease lost", { lease: String(this.id), error: message });
-    this.end(message);
+    this.#markLost(message);
   }
 }

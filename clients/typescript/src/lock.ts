@@ -2,9 +2,7 @@
  * Locks and elections, based on etcd's recipes. Each contender creates the key `name/<lease id in hex>`, and the
  * contender with the oldest key holds the lock. Each waiter watches only the key immediately ahead of its own.
  */
-import { setTimeout as sleep } from "node:timers/promises";
-
-import { unlessAborted } from "./abort.js";
+import { pause, unlessAborted } from "./abort.js";
 import { only } from "./arguments.js";
 import { Claim, Cleanup, type Context } from "./claim.js";
 import type { Client, WatchOptions } from "./client.js";
@@ -232,7 +230,7 @@ export class Contender {
       } catch (error) {
         signal.throwIfAborted();
         if (!(error instanceof ZetcdError) || !error.retryable) throw error;
-        await sleep(RETRY_MS, undefined, { signal }).catch(() => undefined);
+        await pause(RETRY_MS, signal);
       }
     }
   }

@@ -27,9 +27,13 @@ export class Login {
     this.token = token;
   }
 
+  get hasUser(): boolean {
+    return this.#user !== "";
+  }
+
   /** Whether a new session must start by logging in. */
   get isDue(): boolean {
-    return this.#user !== "" && this.token === "";
+    return this.hasUser && this.token === "";
   }
 
   get request(): AuthenticateRequest {
@@ -50,7 +54,7 @@ export class Login {
   }
 
   fixes(refusal: Refusal, attempts: number): boolean {
-    return this.#user !== "" && attempts < ATTEMPTS_MAX && this.concerns(refusal);
+    return this.hasUser && attempts < ATTEMPTS_MAX && this.concerns(refusal);
   }
 
   isNeedless({ reason }: Refusal): boolean {

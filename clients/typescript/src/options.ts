@@ -1,4 +1,5 @@
 /** Defines and validates the client options. */
+import { TIMER_MS_MAX } from "./abort.js";
 import { flag, only } from "./arguments.js";
 import { invalidArgument } from "./errors.js";
 import { keySource, type CurveFiles, type CurveOptions, type Keys } from "./keys.js";
@@ -7,8 +8,6 @@ import { detached, type Log } from "./log.js";
 /** The default address on which a member listens for native protocol clients. */
 export const DEFAULT_ENDPOINT = "tcp://127.0.0.1:2382";
 const DEFAULT_PORT = 2382;
-/** The maximum delay that Node.js timers support. */
-const TIMEOUT_MS_MAX = 2 ** 31 - 1;
 const ADDRESS = /^(?:tcp:\/\/)?(\[[0-9a-f:.%]+\]|[^\s:/[\]]+)(?::(\d{1,5}))?\/?$/i;
 
 export interface ClientOptions {
@@ -116,8 +115,8 @@ export function milliseconds(name: string, value: unknown): number {
   if (typeof value !== "number") {
     throw invalidArgument(`${name}: expected milliseconds as a number, not ${typeof value}`);
   }
-  if (value >= 1 && value <= TIMEOUT_MS_MAX) return value;
-  throw invalidArgument(`${name} ${value}: expected 1 to ${TIMEOUT_MS_MAX} milliseconds`);
+  if (value >= 1 && value <= TIMER_MS_MAX) return value;
+  throw invalidArgument(`${name} ${value}: expected 1 to ${TIMER_MS_MAX} milliseconds`);
 }
 
 /** Checks a call's options against `names`, and separates the timeout and the signal from the request's options. */

@@ -11,6 +11,7 @@ import {
   notConnected,
   refusalOf,
   refused,
+  RESOURCE_EXHAUSTED,
   UNAVAILABLE,
   unknownOutcome,
   ZetcdError,
@@ -35,17 +36,16 @@ const UNAVAILABLE_MAX = 3;
 const SETTLE_MS = 1000;
 /** How long a member may complete neither a lease renewal nor a write. This is longer than an election. */
 const STALL_MS = 2500;
-const RESOURCE_EXHAUSTED = 8;
 /** Initial and maximum delay before retrying a rejected request. */
 const RETRY_MS = [10, 500] as const;
 
 export class Session implements Owner, Sender, Carrier, Host {
   readonly connector: Connector;
   readonly fence: Fence;
+  readonly login: Login;
   readonly watches: Watches;
   readonly features = [FENCE_FEATURE, REDIRECT_FEATURE];
   readonly #settings: Settings;
-  readonly #login: Login;
   readonly #survey: Survey;
   #loginTimer: NodeJS.Timeout | undefined;
   /** Whether only the request for the member list needs the current login, whose failure then affects nothing else. */
@@ -75,11 +75,11 @@ export class Session implements Owner, Sender, Carrier, Host {
 
   constructor(settings: Settings, dialer: Dialer) {
     this.#settings = settings;
-    this.#login = new Login(settings);
+    this.login = new Login(settings);
     this.connector = new Connector(settings, dialer, this);
     this.fence = new Fence(settings, this);
-    this.watches = new Watches(this, this.#login);
-    this.#survey = new Survey(settings, this, this.#login);
+    this.watches = new Watches(this, this.login);
+    this.#survey = new Survey(settings, this, this.login);
   }
 
   // --- calls ------------------------------------------------------------------------------------
@@ -207,11 +207,11 @@ export class Session implements Owner, Sender, Carrier, Host {
   #refused(call: Call, refusal: Refusal): void {
     const again = refusal.retry === "safe" || (refusal.retry === "ambiguous" && call.isRepeatable);
     const attempts = call.attempts++;
-    if (this.#login.fixes(refusal, attempts)) {
+    if (this.login.fixes(refusal, attempts)) {
       call.postpone(refused(refusal));
       this.#waiting.add(call);
       this.logInAfter(call.requestId);
-    } else if (again && call.isRetried && !this.#login.concerns(refusal)) {
+    } else if (again && call.isRetried && !this.login.concerns(refusal)) {
       call.postpone(refused(refusal));
       call.retryTimer = setTimeout(
         () => {
@@ -244,15 +244,15 @@ export class Session implements Owner, Sender, Carrier, Host {
   #onResponse(id: number, frame: Buffer): void {
     const call = this.#inflight.get(id);
     if (call === undefined) {
-      if (this.#loginTimer !== undefined && id === this.#login.requestId) {
-        this.#login.token = bodyOf(frame, "AuthenticateResponse").token;
+      if (this.#loginTimer !== undefined && id === this.login.requestId) {
+        this.login.token = bodyOf(frame, "AuthenticateResponse").token;
         this.#serve();
       }
       return;
     }
     const response = bodyOf(frame, call.response as keyof Messages) as unknown as Record<string, unknown>;
     if (call.parts.length > 0) response["kvs"] = [...call.parts, ...(response["kvs"] as KeyValue[])];
-    if (call.login !== undefined) this.#login.adopt(call.login, response["token"] as string);
+    if (call.login !== undefined) this.login.adopt(call.login, response["token"] as string);
     this.#inflight.delete(id);
     this.#forget(call);
     this.#answeredAt = this.connector.heardAt;
@@ -278,7 +278,7 @@ export class Session implements Owner, Sender, Carrier, Host {
       this.#inflight.delete(id);
       this.#refused(call, refusal);
       this.#sendWaiting();
-    } else if (this.#loginTimer !== undefined && id === this.#login.requestId) {
+    } else if (this.#loginTimer !== undefined && id === this.login.requestId) {
       this.#loginRefused(refusal);
     } else {
       this.watches.refused(id, refused(refusal));
@@ -308,9 +308,9 @@ export class Session implements Owner, Sender, Carrier, Host {
     this.#isLoginOptional = isOptional;
     const { timeout } = this.#settings;
     this.#isReady = false;
-    this.#login.requestId = this.nextId();
-    const frame = packFrame(FRAMES.REQ, 0, "AuthenticateRequest", this.#login.request);
-    address(frame, this.#login.requestId, Math.ceil(timeout));
+    this.login.requestId = this.nextId();
+    const frame = packFrame(FRAMES.REQ, 0, "AuthenticateRequest", this.login.request);
+    address(frame, this.login.requestId, Math.ceil(timeout));
     this.connector.send(frame);
     this.#loginTimer = setTimeout(() => {
       if (isOptional) this.#serve(false);
@@ -322,12 +322,12 @@ export class Session implements Owner, Sender, Carrier, Host {
   logInAfter(requestId: number, isOptional = false): void {
     // An optional login must not undo one that the application has sent, possibly as another user.
     if (isOptional && this.#inflight.values().some(({ login }) => login !== undefined)) return;
-    if (this.#isReady && requestId > this.#login.requestId) this.#logIn(isOptional);
+    if (this.#isReady && requestId > this.login.requestId) this.#logIn(isOptional);
   }
 
   #loginRefused(refusal: Refusal): void {
-    this.#login.token = "";
-    const isNeedless = this.#login.isNeedless(refusal);
+    this.login.token = "";
+    const isNeedless = this.login.isNeedless(refusal);
     if (!isNeedless && !this.#isLoginOptional) {
       if (refusal.retry !== "never") {
         this.connector.end(refused(refusal));
@@ -369,7 +369,7 @@ export class Session implements Owner, Sender, Carrier, Host {
   }
 
   get token(): string {
-    return this.#login.token;
+    return this.login.token;
   }
 
   opened(welcome: Welcome): void {
@@ -379,7 +379,7 @@ export class Session implements Owner, Sender, Carrier, Host {
     this.#settings.log("info", "session opened", fields);
     this.#answeredAt = this.connector.heardAt;
     this.#unavailableCount = 0;
-    if (this.#login.isDue) this.#logIn();
+    if (this.login.isDue) this.#logIn();
     else this.#serve();
   }
 
