@@ -214,6 +214,7 @@ OVERLAPPING = {
     f"{_REAL}/test_cluster_faults.py::test_the_leader_is_killed_again": (
         f"{_REAL}/test_cluster_faults.py::test_each_node_is_killed"
     ),
+    f"{_REAL}/test_zetcd_bench.py::test_a_stall": "tests/unit/commands/bench/test_report.py",
     f"{_REAL}/test_failover_of_clients.py": "tests/protocol/test_conformance.py",
     f"{_REAL}/test_restart_paths.py::test_kills_at_any_moment": f"{_ROUND}[power loss of all members]",
 }

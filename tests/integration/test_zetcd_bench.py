@@ -14,6 +14,7 @@ import psutil
 import pytest
 
 from bench.peers.build import BuildUnavailable, build_program
+from bench.systems.slow_disk import SlowDisk
 from tests.environment import build_variables
 from tests.unit.processes import is_gone
 from tests.waiting import wait_until
@@ -38,9 +39,9 @@ class Bench:
         self.disk.mkdir()
         self.programs.mkdir()
 
-    def start(self, *arguments, **variables):
+    def start(self, *arguments, prefix=(), **variables):
         return subprocess.Popen(
-            [sys.executable, "-m", "zetcd", "bench", *arguments],
+            [*prefix, sys.executable, "-m", "zetcd", "bench", *arguments],
             env=os.environ | build_variables() | {"PATH": str(self.programs)} | variables,
             cwd=self.disk,
             stdout=subprocess.PIPE,
@@ -97,6 +98,25 @@ def test_both_systems_get_the_same_loads_whatever_the_variables_say(bench, etcd,
     assert all(row["median_ms"] >= row["delay_ms"] for row in rows)
     assert report["ratio_to_etcd"] > 0
     assert mentions(errors, "[1/10]", "[10/10]")
+
+
+@pytest.mark.parametrize(("system", "seconds_min"), [("zetcd", 1.1), ("etcd", 1.024)])
+def test_a_stall_during_either_systems_load_is_named(bench, etcd, tmp_path, system, seconds_min):
+    disk = SlowDisk(tmp_path / "delay")
+    flags = ("--json", *(("--etcd", etcd) if system == "etcd" else ()))
+    with bench.start(
+        ".", "--beside-members", "--seconds", "1", *flags, prefix=disk.command()
+    ) as process:
+        assert any(f"] {system}, 1 client" in line for line in process.stderr)
+        disk.delay(1100)
+        assert any(f"] {system}, 100 clients" in line for line in process.stderr)
+        disk.delay(0)
+        output, errors = process.communicate()
+    assert process.returncode == 0, errors
+    report = json.loads(output)
+    assert report["longest_fsync_ms"] >= 1000 * seconds_min > report["fsync_ms"]
+    assert report["verdict"].startswith("Choose zetcd")
+    assert f"{report['longest_fsync_ms'] / 1000:.3g} s" in report["verdict"]
 
 
 def test_an_etcd_that_is_zetcd_is_not_compared(bench):

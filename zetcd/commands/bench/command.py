@@ -70,8 +70,8 @@ def bench_command(
     """Measure whether zetcd helps on the disk that holds DIRECTORY, in about a minute.
 
     This command measures the disk's fsync latency, and then puts from one client and from 100 clients on a temporary
-    member. If etcd is available, it gets the same load. The command never contacts an existing cluster, ignores all
-    ETCD and ZETCD variables, and removes its files afterward.
+    member. If etcd is available, it gets the same load. A sync of a second or more counts as a stall. The command never
+    contacts an existing cluster, ignores all ETCD and ZETCD variables, and removes its files afterward.
     """
     for name in [each for each in os.environ if each.startswith(_IGNORED_VARIABLES)]:
         del os.environ[name]

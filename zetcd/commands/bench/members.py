@@ -4,12 +4,14 @@ from __future__ import annotations
 
 import contextlib
 import ctypes
+import http.client
 import mmap
 import os
 import re
 import shutil
 import signal
 import subprocess
+import threading
 import time
 from collections.abc import Callable, Iterator
 from dataclasses import replace
@@ -24,6 +26,7 @@ from zetcd.commands.temporary_nodes import (
     temporary_nodes,
 )
 from zetcd.config import Config
+from zetcd.messages.node import ActorRole
 from zetcd.runtime.mailbox import Address
 from zetcd.runtime.processes.process import die_with_parent
 
@@ -32,6 +35,10 @@ _PREFIX: Final = "zetcd-bench-"
 _VERSION_SECONDS: Final = 20.0
 #: How much of a program is read to recognize a script.
 _HEAD_BYTES: Final = 4096
+_METRICS_SECONDS: Final = 5.0
+_SYNC_BUCKET: Final = re.compile(
+    rb'^etcd_disk_wal_fsync_duration_seconds_bucket\{le="([\d.]+|\+Inf)"\} (\S+)$', re.MULTILINE
+)
 
 
 class NotEtcd(Exception):
@@ -56,38 +63,58 @@ class Member(NamedTuple):
     exit_code: Callable[[], int | None]
 
 
-class SyncDelay:
-    """A delay that this process sets, and that the actors of its temporary member add to each of their syncs.
+class Syncs:
+    """Delays the syncs of a temporary member, and times those of its wal actor.
 
-    The actors are forked from this process, so they need no setting that could slow down a real member.
+    The actors are forked from this process and share its memory, so they need no setting that could slow down a real
+    member. The other actors sync whole copies of the store, which takes long even without a stall.
     """
 
     def __init__(self) -> None:
-        self._seconds = ctypes.c_double.from_buffer(mmap.mmap(-1, mmap.PAGESIZE))
+        self._delay_seconds, self._longest_seconds = (
+            ctypes.c_double.from_buffer(mmap.mmap(-1, mmap.PAGESIZE)) for _ in range(2)
+        )
+        #: The wal actor syncs in several threads.
+        self._lock = threading.Lock()
 
-    def set(self, milliseconds: int) -> None:
-        self._seconds.value = milliseconds / 1000
+    @property
+    def longest_seconds(self) -> float:
+        """The longest time that the disk has taken, without the added delay."""
+        return self._longest_seconds.value
+
+    def delay(self, milliseconds: int) -> None:
+        self._delay_seconds.value = milliseconds / 1000
 
     def run_actor(self, config: Config, address: Address, incarnation: int) -> int:
         """Run an actor with delayed syncs. Call this only in the actor's own process."""
         for name in ("fsync", "fdatasync"):
-            setattr(os, name, partial(self._sync, getattr(os, name)))
+            sync = getattr(os, name)
+            if address.role is ActorRole.WAL:
+                sync = partial(self._timed, sync)
+            setattr(os, name, partial(self._delayed, sync))
         return ACTORS.run(config, address, incarnation)
 
-    def _sync(self, sync: Callable[[int], None], descriptor: int) -> None:
-        if seconds := self._seconds.value:
+    def _delayed(self, sync: Callable[[int], None], descriptor: int) -> None:
+        if seconds := self._delay_seconds.value:
             time.sleep(seconds)
         sync(descriptor)
 
+    def _timed(self, sync: Callable[[int], None], descriptor: int) -> None:
+        began = time.monotonic()
+        sync(descriptor)
+        seconds = time.monotonic() - began
+        with self._lock:
+            self._longest_seconds.value = max(self._longest_seconds.value, seconds)
+
 
 @contextlib.contextmanager
-def zetcd_member(parent: Path, delay: SyncDelay) -> Iterator[Member]:
+def zetcd_member(parent: Path, syncs: Syncs) -> Iterator[Member]:
     """Run a single zetcd member with the default settings in a new directory below ``parent``."""
     with temporary_directory(_PREFIX, parent) as directory, temporary_nodes(1, directory) as nodes:
         (node,) = nodes
         node.log_file.touch()
         ACTORS.preload()
-        node.start(replace(ACTORS, run=delay.run_actor), node.log_file)
+        node.start(replace(ACTORS, run=syncs.run_actor), node.log_file)
 
         def exit_code() -> int | None:
             node.reap()
@@ -127,6 +154,20 @@ def etcd_member(parent: Path, program: Path) -> Iterator[Member]:
             with contextlib.suppress(ProcessLookupError):
                 os.killpg(process.pid, signal.SIGKILL)
             process.wait()
+
+
+def longest_etcd_sync(member: Member) -> float:
+    """Return a lower bound of etcd's longest sync in seconds, from its histogram, or 0 if it does not answer."""
+    address = member.endpoint.removeprefix("http://")
+    try:
+        with contextlib.closing(
+            http.client.HTTPConnection(address, timeout=_METRICS_SECONDS)
+        ) as connection:
+            connection.request("GET", "/metrics")
+            buckets = _SYNC_BUCKET.findall(connection.getresponse().read())
+    except OSError, http.client.HTTPException:
+        return 0.0
+    return max((float(bound) for bound, count in buckets if count != buckets[-1][1]), default=0.0)
 
 
 def find_etcd(name: str) -> Etcd:

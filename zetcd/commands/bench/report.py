@@ -21,6 +21,10 @@ _CLEAR_FACTOR: Final = 1.25
 _GENERATOR_SHARE_MAX: Final = 0.6
 #: With fewer puts per client, the start and the end of a load weigh too much.
 _PUTS_MIN: Final = 4
+#: A sync of this length counts as a stall. It is the default election timeout.
+_STALL_MS: Final = 1_000
+#: From this latency on, zetcd is faster in the published comparison.
+_SLOW_SYNC_MS: Final = 10
 _COLUMNS: Final = ("system", "added ms", "clients", "puts/s", "median ms", "p99 ms", "failed")
 
 
@@ -57,6 +61,11 @@ class Report(msgspec.Struct):
     #: zetcd's throughput with many clients as a multiple of etcd's, or None if there is nothing to divide by.
     ratio_to_etcd: float | None = None
     verdict: str = ""
+    #: The longest sync of the probe and of the members' logs, without any added delay.
+    longest_fsync_ms: float = 0.0
+
+    def record_sync(self, seconds: float) -> None:
+        self.longest_fsync_ms = max(self.longest_fsync_ms, round(1000 * seconds, 3))
 
 
 def row_of(
@@ -90,13 +99,37 @@ def conclude(report: Report) -> None:
         report.verdict = (
             "This directory is in memory (tmpfs), so these figures say nothing about a disk."
         )
-    elif other:
-        report.verdict = f"{_judgement(own, other)}: {_comparison(own, other)}."
-    else:
-        report.verdict = (
-            f"On this disk, zetcd completes {_number(own[-1].puts_per_second)} puts per second for {MANY_CLIENTS} "
-            f"clients, and a single client's put takes {_number(own[0].median_ms)} ms."
+        return
+    if report.longest_fsync_ms >= _STALL_MS:
+        # This outweighs the rates, which depend on which system the stall happened to hit.
+        judgement = (
+            f"Choose zetcd, because a sync on this disk took {_number(report.longest_fsync_ms / 1000)} s, and a zetcd "
+            "cluster keeps serving while one member's disk stalls"
         )
+    elif other:
+        judgement = _judgement(own, other) or _choice_by_latency(report, is_compared=True)
+    elif own[-1].limited_by_generator:
+        judgement = _choice_by_latency(report, is_compared=False)
+    else:
+        judgement = "The disk did not stall in this run"
+    report.verdict = f"{judgement}. {_comparison(own, other) if other else _figures(own)}."
+
+
+def _choice_by_latency(report: Report, *, is_compared: bool) -> str:
+    """Say what to choose when the rates cannot, because the load generator has limited them."""
+    if report.fsync_ms >= _SLOW_SYNC_MS:
+        choice = f"Choose zetcd, because it is faster where syncs take {_SLOW_SYNC_MS} ms or more"
+    else:
+        verb = "Choose etcd unless" if is_compared else "Choose zetcd only if"
+        choice = f"{verb} this disk stalls at other times, because its syncs are fast and none stalled in this run"
+    return f"{choice}. The load generator limited the rates"
+
+
+def _figures(own: Sequence[Row]) -> str:
+    return (
+        f"With {MANY_CLIENTS} clients, zetcd completes {_number(own[-1].puts_per_second)} puts per second; a single "
+        f"client's put takes {_number(own[0].median_ms)} ms"
+    )
 
 
 def _rows_of(report: Report, system: str) -> list[Row]:
@@ -104,7 +137,8 @@ def _rows_of(report: Report, system: str) -> list[Row]:
     return [each for each in report.rows if each.system == system and not each.delay_ms]
 
 
-def _judgement(own: Sequence[Row], other: Sequence[Row]) -> str:
+def _judgement(own: Sequence[Row], other: Sequence[Row]) -> str | None:
+    """Say which system did better, or return None if the load generator was too slow to tell."""
     if _failed(own) > _failed(other):
         return "etcd fails fewer puts on this disk"
     if not own[-1].puts_per_second and not other[-1].puts_per_second:
@@ -113,7 +147,7 @@ def _judgement(own: Sequence[Row], other: Sequence[Row]) -> str:
     slower, faster = sorted((own[-1], other[-1]), key=lambda row: row.puts_per_second)
     is_close = faster.puts_per_second < _CLEAR_FACTOR * slower.puts_per_second
     if slower.limited_by_generator or (is_close and faster.limited_by_generator):
-        return "The load generator is too slow to tell the two apart on this disk"
+        return None
     if is_close:
         return "etcd is about as good on this disk"
     return "zetcd helps on this disk" if faster is own[-1] else "etcd is better on this disk"
@@ -121,7 +155,7 @@ def _judgement(own: Sequence[Row], other: Sequence[Row]) -> str:
 
 def _comparison(own: Sequence[Row], other: Sequence[Row]) -> str:
     text = (
-        f"with {MANY_CLIENTS} clients, zetcd completes {_number(own[-1].puts_per_second)} puts per second and etcd "
+        f"With {MANY_CLIENTS} clients, zetcd completes {_number(own[-1].puts_per_second)} puts per second and etcd "
         f"{_number(other[-1].puts_per_second)}; a single client's put takes {_number(own[0].median_ms)} ms with zetcd "
         f"and {_number(other[0].median_ms)} ms with etcd"
     )
@@ -158,8 +192,10 @@ def text_of(report: Report) -> str:
         for each in report.rows
     ]
     versions = " and ".join(f"{system} {version}" for system, version in report.versions.items())
+    is_delayed = any(each.delay_ms for each in report.rows)
     lines = [
         f"An fsync in {report.directory} takes {_number(report.fsync_ms)} ms (median).",
+        f"The longest took {_number(report.longest_fsync_ms)} ms{', apart from the added delays' * is_delayed}.",
         f"Puts of {VALUE_BYTES} bytes on a single member of {versions}:",
         draw(_COLUMNS, rows).decode().rstrip(),
         *report.notes,

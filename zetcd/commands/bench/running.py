@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import os
 import shutil
+import statistics
 import sys
 from pathlib import Path
 from typing import Final, NamedTuple
@@ -16,9 +17,10 @@ from zetcd.commands.bench.measuring import MemberFailed, Meter
 from zetcd.commands.bench.members import (
     Etcd,
     NotEtcd,
-    SyncDelay,
+    Syncs,
     etcd_member,
     find_etcd,
+    longest_etcd_sync,
     zetcd_member,
 )
 from zetcd.commands.bench.neighbours import members_on_disk
@@ -27,7 +29,7 @@ from zetcd.commands.progress_bars import show_progress
 from zetcd.common.compiled import kind_of_modules
 from zetcd.config.sections import MIB
 from zetcd.errors import ExitCode
-from zetcd.runtime.files.sync_latency import median_sync_seconds
+from zetcd.runtime.files.sync_latency import sample_syncs
 from zetcd.runtime.lmdb.trust import is_tmpfs
 from zetcd.runtime.processes.stop_signals import stop_signals
 
@@ -102,21 +104,24 @@ def _check_disk(plan: Plan) -> None:
 
 def _measure(plan: Plan, etcd: Etcd | None, meter: Meter, notes: list[str]) -> Report:
     meter.announce("measuring fsync")
+    samples = sample_syncs(plan.directory)
     report = Report(
         str(plan.directory),
         tmpfs=is_tmpfs(plan.directory),
-        fsync_ms=round(1000 * median_sync_seconds(plan.directory), 3),
+        fsync_ms=round(1000 * statistics.median(samples), 3),
         load_per_core=round(os.getloadavg()[0] / (os.cpu_count() or 1), 2),
         seconds=plan.seconds,
         versions={"zetcd": f"{__version__} ({kind_of_modules()})"},
         notes=notes,
     )
+    report.record_sync(max(samples))
     _measure_zetcd(plan, meter, report, delay_ms=0)
     if etcd:
         try:
             with etcd_member(plan.directory, etcd.program) as member:
                 meter.wait_until_serving(member)
                 report.rows += list(meter.rows(member))
+                report.record_sync(longest_etcd_sync(member))
             report.versions["etcd"] = etcd.version
         except MemberFailed as error:
             show_progress("")
@@ -129,8 +134,9 @@ def _measure(plan: Plan, etcd: Etcd | None, meter: Meter, notes: list[str]) -> R
 
 
 def _measure_zetcd(plan: Plan, meter: Meter, report: Report, delay_ms: int) -> None:
-    delay = SyncDelay()
-    with zetcd_member(plan.directory, delay) as member:
+    syncs = Syncs()
+    with zetcd_member(plan.directory, syncs) as member:
         meter.wait_until_serving(member)
-        delay.set(delay_ms)
+        syncs.delay(delay_ms)
         report.rows += meter.rows(member, delay_ms)
+    report.record_sync(syncs.longest_seconds)

@@ -15,7 +15,12 @@ _SECONDS_MAX: Final = 2.0
 
 
 def median_sync_seconds(directory: Path) -> float:
-    """Return the median time of an fdatasync in ``directory``. Like the log, the probe overwrites allocated space."""
+    """Return the median time of an fdatasync in ``directory``."""
+    return statistics.median(sample_syncs(directory))
+
+
+def sample_syncs(directory: Path) -> list[float]:
+    """Return the seconds of some fdatasyncs in ``directory``. Like the log, the probe overwrites allocated space."""
     samples: list[float] = []
     with tempfile.TemporaryFile(dir=directory) as file:
         while len(samples) < _SAMPLES_MAX and sum(samples) < _SECONDS_MAX:
@@ -23,4 +28,4 @@ def median_sync_seconds(directory: Path) -> float:
             began = time.monotonic()
             os.fdatasync(file.fileno())
             samples.append(time.monotonic() - began)
-    return statistics.median(samples)
+    return samples

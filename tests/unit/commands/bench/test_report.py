@@ -15,16 +15,18 @@ def rows(system, rate, *, failed=0, limited=False, delay_ms=0):
     ]
 
 
-def concluded(*groups, tmpfs=False, load=0.1, seconds=8.0):
+def concluded(*groups, tmpfs=False, load=0.1, seconds=8.0, fsync_ms=10.0, longest=0.02):
     report = Report(
         "/disk",
         tmpfs,
-        10.0,
+        fsync_ms,
         load,
         seconds,
         {"zetcd": "1"},
         [row for each in groups for row in each],
     )
+    report.record_sync(longest)
+    report.record_sync(fsync_ms / 1000)
     conclude(report)
     return report
 
@@ -39,14 +41,50 @@ def concluded(*groups, tmpfs=False, load=0.1, seconds=8.0):
         (rows("zetcd", 1000), rows("etcd", 1200), "etcd is about as good"),
         (rows("zetcd", 1000), rows("etcd", 3000), "etcd is better"),
         (rows("zetcd", 3000, failed=1), rows("etcd", 1000), "etcd fails fewer"),
-        (rows("zetcd", 3000), rows("etcd", 1000, limited=True), "The load generator is too slow"),
-        (rows("zetcd", 1000, limited=True), rows("etcd", 3000), "The load generator is too slow"),
-        (rows("zetcd", 1000), rows("etcd", 1200, limited=True), "The load generator is too slow"),
+        (
+            rows("zetcd", 3000),
+            rows("etcd", 1000, limited=True),
+            "Choose zetcd, because it is faster",
+        ),
+        (
+            rows("zetcd", 1000, limited=True),
+            rows("etcd", 3000),
+            "Choose zetcd, because it is faster",
+        ),
+        (
+            rows("zetcd", 1000),
+            rows("etcd", 1200, limited=True),
+            "Choose zetcd, because it is faster",
+        ),
         (rows("zetcd", 0, failed=100), rows("etcd", 0, failed=100), "Neither"),
     ],
 )
 def test_the_verdict_follows_the_rates_and_the_failures(own, other, verdict):
     assert text_of(concluded(own, other)).splitlines()[-1].startswith(verdict)
+
+
+@pytest.mark.parametrize(
+    ("other", "fsync_ms", "verdict"),
+    [
+        (rows("etcd", 3000, limited=True), 0.5, "Choose etcd unless"),
+        ([], 0.5, "Choose zetcd only if"),
+        ([], 10, "Choose zetcd, because"),
+    ],
+)
+def test_the_disk_decides_if_the_generator_was_the_limit(other, fsync_ms, verdict):
+    report = concluded(rows("zetcd", 3000, limited=True), other, fsync_ms=fsync_ms)
+    assert report.verdict.startswith(verdict)
+
+
+@pytest.mark.parametrize("other", [[], rows("etcd", 9000), rows("etcd", 3000, limited=True)])
+def test_a_sync_of_a_second_decides_whatever_the_rates(other):
+    brief, stalled = (
+        concluded(rows("zetcd", 3000), other, fsync_ms=0.5, longest=each) for each in (0.999, 1.0)
+    )
+    assert "999 ms" in text_of(brief)
+    assert not brief.verdict.startswith("Choose zetcd")
+    assert stalled.verdict.startswith("Choose zetcd")
+    assert mentions(stalled.verdict, "1 s", "3,000")
 
 
 def test_delayed_rows_are_not_compared():
