@@ -126,6 +126,7 @@ def test_a_replacement_is_refused_interrupted_resumed_and_not_repeated(cluster):
     resumed = control.run("member", "replace", "node2")
     assert resumed.returncode == 0, resumed
     assert "node2 has been replaced" in resumed.stderr
+    assert f"etcd API: {','.join(map(web, cluster.nodes))}\n" in resumed.stderr
 
     wait_all_ok(first)
     with client_of(cluster, 30) as client:
@@ -147,7 +148,11 @@ def test_a_replacement_is_refused_interrupted_resumed_and_not_repeated(cluster):
     assert control.run("member", "remove", "node7").returncode == 128
     assert "updated" in control("member", "update", "node1", f"--peer-urls={second.peer_url}")
     eventually(lambda: control.run("move-leader", "node1"), lambda done: done.returncode == 0)
-    assert "removed" in Control([first.endpoint])("member", "remove", "node2")
+    removal = Control([first.endpoint]).run("member", "remove", "node2")
+    (line,) = removal.stdout.splitlines()
+    assert "removed" in line
+    assert f"etcd API: {web(first)},{web(second)}\n" in removal.stderr
+    assert f"native: {first.endpoint},{second.endpoint}\n" in removal.stderr
 
 
 def test_members_that_came_back_empty_pass_no_probe_and_are_not_counted(cluster):

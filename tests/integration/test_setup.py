@@ -179,7 +179,10 @@ def test_members_join_and_one_is_replaced(site, tmp_path):
     site.join("c")
     site.stop("c")
     wait_until(lambda: [e.state for e in site.members()] == ["ok", "ok", "missing"], "c is missed")
-    site.join("d", "--replace c")
+    said = site.join("d", "--replace c")
+    for scheme, offset in (("https", 0), ("tcp", 3)):
+        urls = ",".join(f"{scheme}://127.0.0.1:{site.ports[name] + offset}" for name in "abd")
+        assert f": {urls}\n" in said
     wait_until(lambda: [e.name for e in site.members() if e.counts] == list("abd"), "d votes")
     site.type("c", "join a/join.secret", "no longer in the cluster")
 

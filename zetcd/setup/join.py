@@ -18,16 +18,17 @@ from zetcd.client import Client
 from zetcd.common.presence import exists
 from zetcd.config import Config
 from zetcd.config.shared import changed_settings
-from zetcd.errors import ExitCode
+from zetcd.errors import ExitCode, ZetcdError
 from zetcd.health import overview
 from zetcd.health.replacement import matching_members, refusal_to_replace
 from zetcd.health.verdict import Verdict, from_json
 from zetcd.messages.browse import OverviewRequest, OverviewResponse
 from zetcd.messages.cluster import HealthRequest, HealthResponse, Member
+from zetcd.messages.endpoints_text import endpoints_text
 from zetcd.setup import admin, archiving, install, learner, reach, recovery, units
 from zetcd.setup.checks import check_machine
 from zetcd.setup.host import Host
-from zetcd.setup.member_config import MemberAddress
+from zetcd.setup.member_config import MemberAddress, native_url
 from zetcd.setup.report import SetupError, print_line
 from zetcd.setup.secret import ClusterSecret, read_secret
 from zetcd.supervision.identity import log_identity
@@ -241,3 +242,19 @@ def _promote(client: Client, own: Member) -> None:
         print_line(
             "Add a third machine now. A two-member cluster becomes unavailable if either member fails."
         )
+    _print_endpoints(client)
+
+
+def _print_endpoints(client: Client) -> None:
+    try:
+        members = client.member_list().members
+    except ZetcdError as error:
+        print_line(
+            f"The new endpoints could not be listed ({error}). Give the clients those of: zetcdctl member list"
+        )
+        return
+    with_native = [
+        replace(each, native_urls=tuple(map(native_url, admin.client_urls([each]))))
+        for each in members
+    ]
+    print_line(endpoints_text(with_native))

@@ -21,11 +21,13 @@ from zetcd.config.loading import read_text
 from zetcd.config.urls import PEER_SCHEMES, format_initial_cluster, parse_url
 from zetcd.errors import ExitCode, ZetcdError
 from zetcd.health.verdict import Verdict, quorum_of
+from zetcd.messages.cluster import Member
+from zetcd.messages.endpoints_text import endpoints_text
 from zetcd.setup import admin, checks
 from zetcd.setup.clones import require_no_clone
 from zetcd.setup.credentials import renew_certificates
 from zetcd.setup.host import FileMode, Host
-from zetcd.setup.member_config import edited_config, listen_address, member_address_of
+from zetcd.setup.member_config import edited_config, listen_address, member_address_of, native_url
 from zetcd.setup.report import SetupError, print_line
 from zetcd.setup.secret import ClusterSecret, own_secret
 from zetcd.supervision.status_query import query_status
@@ -68,9 +70,18 @@ def readdress(host: Host, arguments: Sequence[str]) -> None:
         print_line(
             "Restart the member. Once there is a leader, zetcd status shows how to update the member list."
         )
-    print_line(
-        f"Give the applications the new addresses. This member's is {config.advertise_client_urls[0]}."
-    )
+    if secret is None:
+        # Only `init` and `join` derive the client ports from the peer port.
+        print_line(
+            f"Give the applications the new addresses. This member's is {config.advertise_client_urls[0]}."
+        )
+    else:
+        print_line(endpoints_text([_member_at(name, url) for name, url in urls.items()]))
+
+
+def _member_at(name: str, peer_url: str) -> Member:
+    url = _client_url(peer_url)
+    return Member(0, name, (peer_url,), client_urls=(url,), native_urls=(native_url(url),))
 
 
 def peer_urls_of(arguments: Sequence[str], config: Config) -> dict[str, str]:

@@ -18,6 +18,7 @@ from zetcd.common.member_name import is_member_name
 from zetcd.common.name_lookup import is_address
 from zetcd.errors import NotSupportedForLearner, ZetcdError
 from zetcd.messages.cluster import Member
+from zetcd.messages.endpoints_text import endpoints_text
 
 #: A hexadecimal number with at least this many digits is assumed to be a member id, so the member list is not fetched.
 _ID_DIGITS_MIN: Final = 13
@@ -77,6 +78,7 @@ def add_member(cli: Cli, arguments: tuple[str, ...], *, peer_urls: str, learner:
             "up. Until then, a cluster that had one voter takes no writes, and a larger one may stop if it loses a "
             "member. Next time, use --learner, which avoids both.\n"
         )
+        click.echo(endpoints_text(response.members), err=True)
 
 
 def _check_new_name(cli: Cli, name: str, urls: tuple[str, ...]) -> None:
@@ -106,6 +108,7 @@ def remove_member(cli: Cli, arguments: tuple[str, ...]) -> None:
     member_id = _member_id(cli, arguments)
     response = cli.client.member_remove(member_id)
     cli.show(MemberChange(member_id, "removed from", _cluster_id(cli), response))
+    click.echo(endpoints_text(response.members), err=True)
 
 
 @command("update", short_help="Updates a member in the cluster")
@@ -138,6 +141,7 @@ def promote_member(cli: Cli, arguments: tuple[str, ...]) -> None:
     member_id = _member_id(cli, arguments)
     response = cli.client.member_promote(member_id)
     cli.show(MemberChange(member_id, "promoted in", _cluster_id(cli), response))
+    click.echo(endpoints_text(response.members), err=True)
 
 
 def _urls(text: str) -> tuple[str, ...]:

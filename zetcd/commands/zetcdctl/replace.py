@@ -10,6 +10,7 @@ from typing import Final
 from urllib.parse import urlsplit
 
 import click
+from msgspec.structs import replace
 
 from zetcd.client import Client
 from zetcd.commands.zetcdctl.cli import Cli, command
@@ -35,6 +36,7 @@ from zetcd.messages.cluster import (
     MemberAddResponse,
     MemberListResponse,
 )
+from zetcd.messages.endpoints_text import endpoints_text
 from zetcd.messages.request_text import printable
 
 #: How long the proposed next step must remain unchanged before the command acts on it. After a member stops, it still
@@ -194,6 +196,7 @@ class _Replacement:
                 self._print_line(
                     f"Nothing to do: {name} has already been replaced and is a voting member. {move.text}"
                 )
+                self._print_line(endpoints_text(listed.members))
             return is_settled
         self._is_old_removed = True
         self._request = self._request._replace(even_if_running=False)
@@ -229,6 +232,9 @@ class _Replacement:
         if move.action is Action.PROMOTE:
             self._change(lambda: client.member_promote(member.id))
         self._print_line(f"{name} has been replaced. The new member {member.id:x} is now a voter.")
+        # The list was fetched before the promotion.
+        members = [replace(e, is_learner=False) if e.id == member.id else e for e in listed.members]
+        self._print_line(endpoints_text(members))
         return True
 
     def _change(self, call: Callable[[], object]) -> None:

@@ -457,6 +457,12 @@ def force_new_cluster(
     )
     for note in made.notes:
         _print_note(note)
+    if made.removed:
+        # The client URLs in a stopped member's files can be outdated.
+        _print_note(
+            "until you add members, give all clients, including Patroni, only this member's endpoint. "
+            "Once it runs, zetcdctl member list shows it"
+        )
 
 
 @root.command("dismiss-history")
