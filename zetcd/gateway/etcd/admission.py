@@ -64,13 +64,22 @@ class Admission:
         return is_leaderless and needs_leader(head)
 
     def turn_away(
-        self, token: int, head: Head, need: Requirement, now: float, deadline: float | None = None
+        self,
+        token: int,
+        head: Head,
+        need: Requirement,
+        now: float,
+        deadline: float | None = None,
+        *,
+        message: bytes = b"",
     ) -> bool:
         """Reject a new call that should go elsewhere or that lacks its leader, and return whether it was rejected."""
         if self._state.sends_away(need) and self.redirect(token, head, now, deadline):
             return True
         lacks_leader = self.lacks_leader(head, now)
-        if not lacks_leader and self.try_send_to_leader(token, head, need, now, deadline):
+        if not lacks_leader and self.try_send_to_leader(
+            token, head, need, now, deadline, message=message
+        ):
             return True
         if self._state.is_starting and need is not Requirement.STATUS:
             # A watch has no deadline, so it would stay for good at a member that is cut off.
@@ -83,7 +92,14 @@ class Admission:
         return lacks_leader
 
     def try_send_to_leader(
-        self, token: int, head: Head, need: Requirement, now: float, deadline: float | None
+        self,
+        token: int,
+        head: Head,
+        need: Requirement,
+        now: float,
+        deadline: float | None,
+        *,
+        message: bytes = b"",
     ) -> bool:
         """Send away a call that would wait here for a leader, if its client repeats it. Return whether it was."""
         if head.method.path == _LEASE_LIST_PATH:
@@ -106,8 +122,7 @@ class Admission:
         # It spreads its other calls over all members, and repeats each 100 times, which must last until the deadline.
         if not (is_overdue or self._state.is_starting):
             return False
-        left_seconds = float("inf") if deadline is None else deadline - now
-        self._redirector.postpone(token, head, now, left_seconds)
+        self._redirector.postpone_until_deadline(token, head, message, now, deadline)
         return True
 
     def redirect(self, token: int, head: Head, now: float, deadline: float | None) -> bool:

@@ -11,6 +11,7 @@ from heapq import heappop, heappush
 from typing import Final
 
 from zetcd.errors import Code, Unhealthy
+from zetcd.gateway.etcd.repeated_calls import FIRST_PAUSE_SECONDS, Attempt, RepeatedCalls
 from zetcd.gateway.pending import Pending
 from zetcd.gateway.transport.grpc import GrpcStatus, Head, Transport
 from zetcd.gateway.transport.grpc.head import is_clientv3, is_own_client
@@ -22,20 +23,17 @@ HANDSHAKE_DELAY_SECONDS: Final = 0.75
 #: A member that steps aside after a start delays no handshake for this long. A client that knows no other member has
 #: used up much of its leases' time while it was reconnecting.
 UNDELAYED_SECONDS: Final = 2.5
-#: A delayed rejection uses at most this share of the time that its call has left.
+#: A delayed rejection uses at most this share of the time that its call has left. 50 such delays leave 0.5% of it.
 _DEADLINE_SHARE: Final = 0.1
 #: The zetcd client does not drop its only connection while a write is outstanding, so the server closes the connection
 #: after this grace period.
 _OWN_CLIENT_GRACE_SECONDS: Final = 0.5
-#: How long `ClientRedirector.postpone` waits. clientv3 repeats a single renewal without a pause, and this makes its 100
-#: retries of a unary call last about as long as the request timeout.
-_POSTPONE_SECONDS: Final = 0.05
-#: The share of its remaining time for which a call is postponed. 100 such pauses leave less than 1% of that time.
-_POSTPONE_SHARE: Final = 0.05
 #: The zetcd client reconnects when a watch is rejected. This delay paces it, and lets it send its renewals first.
 _OWN_WATCH_SECONDS: Final = 0.25
 #: A postponed client is asked to reconnect at most this often, which is how often gRPC dials a member that is down.
 _RECONNECT_SECONDS: Final = 1.0
+#: The same for a client that may have other endpoints. A reconnect restarts its round robin at a random member.
+_RARE_RECONNECT_SECONDS: Final = 30.0
 #: How long a load balancer may take to notice that a cluster has become a standby.
 _BALANCER_SECONDS: Final = 10.0
 #: The only status that makes clientv3 retry a write (up to 100 times). gRPC itself retries an unprocessed call only
@@ -55,8 +53,9 @@ class ClientRedirector:
         self.demoted_at = float("-inf")
         #: Until this time, a member that has stepped aside delays rejections instead of handshakes.
         self.undelayed_until = float("-inf")
-        #: A heap of (time, call token, status) for the rejections that have not been sent yet.
-        self._delayed: list[tuple[float, int, GrpcStatus]] = []
+        #: A heap of (time, call token, status, attempt) for the rejections that have not been sent yet.
+        self._delayed: list[tuple[float, int, GrpcStatus, Attempt | None]] = []
+        self._repeated = RepeatedCalls()
 
     def drain_connection(self, token: int, head: Head, now: float) -> None:
         """Tell the client not to start any more calls on this call's connection."""
@@ -78,7 +77,7 @@ class ClientRedirector:
             # This client switches endpoints by itself, and keeps the connection if it has only one.
             unhealthy = GrpcStatus(Unhealthy.code, Unhealthy.text, hint=reason)
             if head.method.client_streams:
-                heappush(self._delayed, (now + _OWN_WATCH_SECONDS, token, unhealthy))
+                heappush(self._delayed, (now + _OWN_WATCH_SECONDS, token, unhealthy, None))
             else:
                 self._grpc.finish(token, unhealthy)
             return True
@@ -93,30 +92,60 @@ class ClientRedirector:
         if left_seconds > 0 and self._grpc.has_skipped_handshake(token):
             # The delayed handshake does not slow a client behind a proxy, which would use up its retries in seconds.
             delay = min(HANDSHAKE_DELAY_SECONDS, _DEADLINE_SHARE * left_seconds)
-            heappush(self._delayed, (now + delay, token, _NOT_SENT))
+            heappush(self._delayed, (now + delay, token, _NOT_SENT, None))
         else:
             self._grpc.finish(token, _NOT_SENT)
         return True
 
-    def postpone(self, token: int, head: Head, now: float, left_seconds: float = 0.0) -> None:
+    def postpone(self, token: int, head: Head, now: float) -> None:
         """Make a gRPC client repeat a call after a short pause, while handshakes are not delayed.
 
         A client that knows several members tries the next. One behind a load balancer has to reconnect for that.
-        The pause grows with ``left_seconds``, so that the retries of a client with one endpoint last that long.
         """
-        if now >= self._grpc.connected_at(token) + _RECONNECT_SECONDS:
+        self._drain_if_older(token, head, now, _RECONNECT_SECONDS)
+        heappush(self._delayed, (now + FIRST_PAUSE_SECONDS, token, _NOT_SENT, None))
+
+    def postpone_until_deadline(
+        self, token: int, head: Head, message: bytes, now: float, deadline: float | None
+    ) -> None:
+        """Postpone a unary call of clientv3, for longer each time that it comes back, so that its retries last."""
+        until = float("inf") if deadline is None else deadline
+        pause_max = min(
+            max(_DEADLINE_SHARE * (until - now), FIRST_PAUSE_SECONDS), self._timeout_seconds
+        )
+        attempt = self._repeated.arrive(
+            hash((head.method.path, message)),
+            until,
+            now,
+            round_trip=self._grpc.round_trip(token),
+            pause_max=pause_max,
+        )
+        # By the time that the pause is long and has stopped growing, several reconnects have not helped.
+        is_stuck = attempt.pause >= max(pause_max, _RECONNECT_SECONDS)
+        may_help = attempt.is_straight_back and not is_stuck
+        age = _RECONNECT_SECONDS if may_help else _RARE_RECONNECT_SECONDS
+        self._drain_if_older(token, head, now, age)
+        heappush(self._delayed, (now + attempt.pause, token, _NOT_SENT, attempt))
+
+    def _drain_if_older(self, token: int, head: Head, now: float, seconds: float) -> None:
+        if now >= self._grpc.connected_at(token) + seconds:
             self.drain_connection(token, head, now)
-        pause = min(max(_POSTPONE_SHARE * left_seconds, _POSTPONE_SECONDS), self._timeout_seconds)
-        heappush(self._delayed, (now + pause, token, _NOT_SENT))
 
     def wake_at(self) -> float:
         return self._delayed[0][0] if self._delayed else float("inf")
 
-    def send_delayed(self, until: float) -> None:
-        """Send the rejections that are due by the given time."""
-        while self._delayed and self._delayed[0][0] <= until:
-            _, token, status = heappop(self._delayed)
+    def send_due(self, now: float) -> None:
+        """Send the delayed rejections that are due."""
+        while self._delayed and self._delayed[0][0] <= now:
+            _, token, status, attempt = heappop(self._delayed)
             self._grpc.finish(token, status)
+            if attempt is not None:
+                self._repeated.record_refusal(attempt, now)
+
+    def send_all(self) -> None:
+        """Send all delayed rejections, because the reason for their delay is gone."""
+        self.send_due(float("inf"))
+        self._repeated.clear()
 
     def refuse(self, token: int, head: Head, reason: str, now: float) -> None:
         """Reject a call that has had no effect. Drain the connection first, so the retry goes to another member."""

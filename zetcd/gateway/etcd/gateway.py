@@ -353,7 +353,9 @@ class EtcdGateway(ProtocolGateway):
         )
 
     def _turn_away(self, call: Call, need: Requirement) -> bool:
-        return self._admission.turn_away(call.token, call.head, need, self._now, call.deadline)
+        return self._admission.turn_away(
+            call.token, call.head, need, self._now, call.deadline, message=call.message
+        )
 
     def _defer_call(self, call: Call, *, has_room: bool) -> bool:
         """Queue a call if it cannot start yet. Return False if it can start immediately."""
@@ -563,7 +565,7 @@ class EtcdGateway(ProtocolGateway):
     def drain(self, now: float, seconds: float) -> None:
         """Send GOAWAY. In-flight calls are still served, because etcd clients do not retry writes."""
         self.service.stop_awaiting_leader()
-        self._redirector.send_delayed(float("inf"))
+        self._redirector.send_all()
         # Some clients close their watches as soon as they receive GOAWAY.
         for session in self._watch.sessions():
             self.watches.send_positions(session)
@@ -582,7 +584,7 @@ class EtcdGateway(ProtocolGateway):
 
     def close_clients(self) -> None:
         """Close all streams so that clients resume them on another member."""
-        self._redirector.send_delayed(float("inf"))
+        self._redirector.send_all()
         for token in self._streams():
             self._end_stream(token, Stopped())
 
@@ -594,7 +596,7 @@ class EtcdGateway(ProtocolGateway):
         super().update_redirection(now)
         self._update_handshake_delay()
         if self.service.has_leader and not self.is_aside:
-            self._redirector.send_delayed(float("inf"))
+            self._redirector.send_all()
 
     def _update_handshake_delay(self) -> None:
         # A member that has just started needs this time to learn whether the others are serving.
@@ -604,7 +606,7 @@ class EtcdGateway(ProtocolGateway):
 
     def _step_aside(self, now: float) -> None:
         self._now = self._replies.now = now
-        self._redirector.send_delayed(float("inf"))
+        self._redirector.send_all()
         catches_up = self.serving_state.aside_reason == CATCHING_UP and not self.is_damaged
         self._redirector.undelayed_until = now + UNDELAYED_SECONDS * catches_up
         error = Unhealthy(self.serving_state.step_aside_reason())
@@ -677,7 +679,7 @@ class EtcdGateway(ProtocolGateway):
             self._begin_waiting()
         self._recipes.advance(now)
         self._endpoints.advance(now)
-        self._redirector.send_delayed(now)
+        self._redirector.send_due(now)
         service.advance(now)
         if self.is_aside or self.transport.handshake_delay or not service.gate.is_clear:
             self._update_handshake_delay()

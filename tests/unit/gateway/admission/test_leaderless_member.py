@@ -2,6 +2,8 @@
 
 from __future__ import annotations
 
+from itertools import cycle, islice
+
 import pytest
 
 from tests.unit.gateway.etcd.stage import EtcdStage
@@ -119,34 +121,78 @@ def test_a_proposed_write_is_never_sent_away():
     assert ending(stage, peer, 5) is None
 
 
+@pytest.mark.parametrize("members", [1, 3])
 @pytest.mark.parametrize("seconds", [5, 30, 100])
-def test_the_retries_of_clientv3_last_until_its_deadline(seconds):
-    stage = cut_off(4)
-    deadline = stage.now + seconds
-    for _ in range(100):
-        if (left := round(1000 * (deadline - stage.now))) < 100:
+def test_the_retries_of_clientv3_last_until_its_deadline(seconds, members):
+    stages = [cut_off(4) for _ in range(members)]
+    now = stages[0].now
+    deadline = now + seconds
+    for stage in islice(cycle(stages), 100):
+        if (left := round(1000 * (deadline - now))) <= 0:
             break
-        peer = begin(stage, PUT, CLIENTV3, (b"grpc-timeout", b"%dm" % left))
-        while ending(stage, peer, 0.05) is None:
-            pass
-        stage.turn(0.025)  # clientv3's own pause
-    assert left < 100
+        stage.turn(now - stage.now)
+        refusal_seconds(stage, begin(stage, PUT, CLIENTV3, (b"grpc-timeout", b"%dm" % left)))
+        now = stage.now + 0.025 / members  # clientv3's own pause
+    assert left <= 0
+
+
+def refusal_seconds(stage, peer):
+    began = stage.now
+    while (text := ending(stage, peer, 0.05)) is None:
+        pass
+    assert text == RETRIED
+    return stage.now - began
+
+
+def come_back(stage, call, times):
+    """Repeat a call as clientv3 does if it has one endpoint. Return each pause, and whether it came with a GOAWAY."""
+    attempts = []
+    for _ in range(times):
+        peer = begin(stage, call, CLIENTV3)
+        attempts.append((refusal_seconds(stage, peer), peer.goaway() is not None))
+        stage.turn(0.025)
+    return attempts
 
 
 @pytest.mark.parametrize("call", [PUT, GET])
-@pytest.mark.parametrize("metadata", [[], [(b"grpc-timeout", b"10M")]])
-def test_a_patient_call_uses_up_its_retries_no_faster_than_a_held_one(call, metadata):
+def test_a_call_that_keeps_coming_back_soon_waits_as_long_as_a_held_one(call):
+    pauses, _ = zip(*come_back(cut_off(4), call, 10), strict=True)
+    assert pauses[-2:] == pytest.approx((7, 7), abs=0.06)
+
+
+def test_a_client_behind_a_load_balancer_is_asked_to_reconnect_until_that_has_proved_useless():
+    _, goaways = zip(*come_back(cut_off(4), PUT, 10), strict=True)
+    assert goaways == (False, *[True] * 7, False, False)
+
+
+@pytest.mark.parametrize(
+    ("metadata", "keys", "seconds_between"),
+    [
+        ([], b"abcdefghijkl", 0),
+        ([], b"k" * 12, 0.2),
+        ([(b"grpc-timeout", b"5S")], b"k" * 12, 0.005),
+        ([(b"grpc-timeout", b"60S")], b"k" * 12, 0.005),
+    ],
+)
+def test_the_calls_of_a_client_with_other_endpoints_move_on_quickly(
+    metadata, keys, seconds_between
+):
     stage = cut_off(4)
-    held, sent_away = begin(stage, call, *metadata), begin(stage, call, CLIENTV3, *metadata)
-    assert ending(stage, sent_away, 6.8) is None
-    assert not stage.has_ended(held, 1)
-    assert ending(stage, sent_away, 0.5) == RETRIED
-    assert stage.has_ended(held, 1)
+    for key in keys:
+        peer = begin(stage, ("Put", pb.PutRequest(key=bytes([key]))), CLIENTV3, *metadata)
+        assert refusal_seconds(stage, peer) < 0.4
+        assert peer.goaway() is None
+        stage.turn(seconds_between)
+
+
+def test_an_old_connection_is_replaced_even_if_no_call_comes_straight_back():
+    assert come_back(cut_off(31), PUT, 1)[0][1]
 
 
 @pytest.mark.parametrize("change", ["leader", "leader and aside", "stop"])
 def test_a_call_that_was_sent_away_is_repeated_as_soon_as_the_wait_is_over(change):
     stage = cut_off(4)
+    come_back(stage, GET, 5)
     peer = begin(stage, GET, CLIENTV3)
     assert ending(stage, peer, 0.5) is None
     if change == "stop":

@@ -190,6 +190,8 @@ class Connection:
 
         # State used for liveness checks.
         self.connected_at = now
+        #: How long the client took to acknowledge the server's settings, or 0 until it has.
+        self.round_trip = 0.0
         self.received_at = now
         #: When the server's outstanding PING was sent, or None if there is none.
         self.pinged_at: float | None = None

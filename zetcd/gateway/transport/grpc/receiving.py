@@ -475,6 +475,7 @@ def _receive_settings(connection: Connection, flags: int, stream_id: int, payloa
     if flags & ACK:
         _check_length(payload, 0)
         _spend_idle(connection)
+        connection.round_trip = connection.round_trip or connection.now - connection.connected_at
         return
     if len(payload) % 6:
         raise ConnectionFault(ErrorCode.FRAME_SIZE_ERROR, "SETTINGS frame is truncated")

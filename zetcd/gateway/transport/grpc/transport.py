@@ -219,6 +219,11 @@ class Transport:
         connection = self._connections.get(token >> STREAM_ID_BITS)
         return 0.0 if connection is None else connection.connected_at
 
+    def round_trip(self, token: int) -> float:
+        """Return an upper bound of the round-trip time to a call's client, or 0 if it is unknown."""
+        connection = self._connections.get(token >> STREAM_ID_BITS)
+        return 0.0 if connection is None else connection.round_trip
+
     def drain_connection(self, token: int, now: float, grace_seconds: float) -> None:
         """Send GOAWAY on a call's connection, and abort any of its calls that outlast the grace period."""
         connection = self._connections.get(token >> STREAM_ID_BITS)
