@@ -23,6 +23,9 @@ OVERLAPPING = {
     f"{_CASE}[a_quiet_watch": "tests/unit/runtime/test_listening.py",
     "tests/surroundings/test_shared_link.py": "tests/unit/gateway/watches/test_unread.py",
     "tests/protocol/test_under_load.py": "tests/protocol/test_clients.py",
+    f"{_REAL}/native_clients/test_services.py::test_the_services_outlast": (
+        f"{_REAL}/native_clients/test_services.py::test_each_service_leads"
+    ),
     "tests/protocol/test_replacement.py": f"{_REAL}/python_client/test_following.py",
     f"{_CASE}[writes_and_snapshots": "tests/unit/runtime/peers/test_links.py",
     f"{_CASE}[a_snapshot_crosses": "tests/unit/core/checkpoint/test_receiving.py",
