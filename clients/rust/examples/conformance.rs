@@ -45,6 +45,9 @@ impl Stage {
         if let Some(members) = command["server_keys_file"].as_str() {
             options = options.key_files(members, command["key_file"].as_str().map(Path::new))?;
         }
+        if let Some(follows) = command["follow"].as_bool() {
+            options = options.follow(follows);
+        }
         let client = Client::with(options)?;
         Ok(Self {
             client,

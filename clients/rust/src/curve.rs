@@ -185,8 +185,11 @@ impl Mechanism for Curve {
     }
 }
 
-const UNREADABLE: Broken =
-    Broken { text: std::borrow::Cow::Borrowed("what it encrypts cannot be read"), cause: None };
+const UNREADABLE: Broken = Broken {
+    text: std::borrow::Cow::Borrowed("what it encrypts cannot be read"),
+    cause: None,
+    has_other_keys: false,
+};
 
 fn nonce(prefix: &[u8], rest: &[u8]) -> [u8; 24] {
     let mut nonce = [0; 24];

@@ -2,7 +2,9 @@
 
 use crate::curve::{Curve, Key};
 use crate::error::{ConnectFailure, Error, Result};
+use crate::route::Address;
 use crate::zmtp::Broken;
+use std::collections::HashMap;
 use std::path::{Path, PathBuf};
 
 /// The number of consecutive handshakes that a member must abort before the client assumes a key mismatch. A member
@@ -42,18 +44,18 @@ struct Trial {
 
 pub(crate) struct Keyring {
     keys: Keys,
-    /// Indexed by endpoint.
-    trials: Vec<Trial>,
+    trials: HashMap<Address, Trial>,
+    trials_max: usize,
 }
 
 impl Keyring {
-    pub fn new(keys: Keys, endpoints: usize) -> Self {
-        Self { keys, trials: vec![Trial::default(); endpoints] }
+    pub fn new(keys: Keys, trials_max: usize) -> Self {
+        Self { keys, trials: HashMap::new(), trials_max }
     }
 
     /// Reloads the key files and starts a handshake. If the files are unreadable, the most recently loaded keys are
     /// used.
-    pub fn handshake(&mut self, endpoint: usize) -> Curve {
+    pub fn handshake(&mut self, endpoint: &Address) -> Curve {
         if let Some((members, own)) = &self.keys.files {
             match Keys::read(members, own.as_deref()) {
                 Ok(keys) => self.keys = keys,
@@ -61,25 +63,32 @@ impl Keyring {
             }
         }
         let members = &self.keys.members;
-        Curve::new(members[self.trials[endpoint].position % members.len()], self.keys.own)
+        let position = self.trials.get(endpoint).map_or(0, |trial| trial.position);
+        Curve::new(members[position % members.len()], self.keys.own)
     }
 
-    pub fn accepted(&mut self, endpoint: usize) {
-        self.trials[endpoint].failures = 0;
+    pub fn accepted(&mut self, endpoint: &Address) {
+        if let Some(trial) = self.trials.get_mut(endpoint) {
+            trial.failures = 0;
+        }
     }
 
     /// Records that a member aborted the handshake without giving a reason, which is what happens when its key does
     /// not match.
-    pub fn rejected(&mut self, endpoint: usize) -> Broken {
-        let trial = &mut self.trials[endpoint];
+    pub fn rejected(&mut self, endpoint: &Address) -> Broken {
+        if self.trials.len() >= self.trials_max && !self.trials.contains_key(endpoint) {
+            self.trials.clear();
+        }
+        let trial = self.trials.entry(endpoint.clone()).or_default();
         trial.position += 1;
         trial.failures += 1;
-        if trial.failures < FAILURES_MIN.max(2 * self.keys.members.len()) {
-            return Broken::new(
-                "the member has ended the handshake: it has another key, or it stops",
-            );
-        }
-        Broken::caused(ConnectFailure::KeysRefused, "the member has none of the server keys")
+        let count = self.keys.members.len();
+        let broken = if trial.failures < FAILURES_MIN.max(2 * count) {
+            Broken::new("the member has ended the handshake: it has another key, or it stops")
+        } else {
+            Broken::caused(ConnectFailure::KeysRefused, "the member has none of the server keys")
+        };
+        Broken { has_other_keys: !trial.failures.is_multiple_of(count), ..broken }
     }
 }
 
@@ -96,10 +105,10 @@ mod tests {
         std::fs::write(&file, OLD).unwrap();
         let mut keyring = Keyring::new(Keys::read(&file, None).unwrap(), 1);
         std::fs::write(&file, [OLD, NEW].concat()).unwrap();
-        keyring.handshake(0);
+        keyring.handshake(&"a:1".into());
         assert_eq!(keyring.keys.members.len(), 2);
         std::fs::remove_file(&file).unwrap();
-        keyring.handshake(0);
+        keyring.handshake(&"a:1".into());
         assert_eq!(keyring.keys.members.len(), 2);
         let error = Keys::read(&file, None).err().unwrap().to_string();
         assert!(error.starts_with(&format!("server_keys_file {}", file.display())), "{error}");
@@ -109,9 +118,12 @@ mod tests {
     fn keys_are_blamed_when_each_has_failed_twice_in_a_row() {
         let members = Key::public_keys(&[OLD, NEW].concat()).unwrap();
         let mut keyring = Keyring::new(Keys { members, own: None, files: None }, 1);
-        keyring.rejected(0);
-        keyring.accepted(0);
-        let causes = [(); 4].map(|()| keyring.rejected(0).cause);
+        keyring.rejected(&"a:1".into());
+        keyring.accepted(&"a:1".into());
+        let causes = [(); 4].map(|()| keyring.rejected(&"a:1".into()).cause);
         assert_eq!(causes, [None, None, None, Some(ConnectFailure::KeysRefused)]);
+        let others = [(); 3].map(|()| keyring.rejected(&"b:1".into()).has_other_keys);
+        assert_eq!(others, [true, false, true]);
+        assert_eq!(keyring.trials.len(), 1);
     }
 }

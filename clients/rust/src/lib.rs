@@ -21,6 +21,7 @@ pub mod messages;
 mod options;
 mod place;
 mod request;
+mod route;
 mod search;
 mod session;
 #[cfg(test)]

@@ -4,8 +4,10 @@
 #[cfg(feature = "curve")]
 use crate::keyring::Keyring;
 use crate::options::Options;
+use crate::route::{Address, LISTED_MAX};
 use crate::session::Connection;
 use crate::zmtp::{Broken, Mechanism, Zmtp};
+use std::collections::HashSet;
 use std::future::{Future, pending};
 use std::io;
 use std::pin::Pin;
@@ -23,7 +25,7 @@ const CLOGGED_BYTES: usize = 16 << 20;
 /// The state machine that a link serves: the session, or the search for a member with a leader.
 pub(crate) trait Dialogue {
     /// Returns the connection that should be open.
-    fn connection(&self) -> Option<Connection>;
+    fn connection(&self) -> Option<&Connection>;
     /// Returns the frames to send on that connection, in order.
     fn outbox(&mut self) -> &mut Vec<Vec<u8>>;
     /// Handles a frame from that connection.
@@ -42,6 +44,12 @@ fn is_hang_up(error: &io::Error) -> bool {
     matches!(error.kind(), io::ErrorKind::BrokenPipe | io::ErrorKind::ConnectionReset)
 }
 
+/// Returns the number of endpoints at which a link forgets what it knows about their handshakes. It takes many
+/// replaced members to get there.
+fn remembered_max(options: &Options) -> usize {
+    options.endpoints.len() + 2 * LISTED_MAX
+}
+
 pub(crate) struct Link {
     options: Options,
     connection: Option<Connection>,
@@ -52,8 +60,8 @@ pub(crate) struct Link {
     buffer: Vec<u8>,
     /// The number of bytes read since `share_thread` last yielded to other tasks.
     taken: usize,
-    /// For each endpoint, whether the server closed the connection during the latest handshake.
-    has_hung_up: Vec<bool>,
+    /// The endpoints at which the server closed the connection during the latest handshake.
+    hung_up: HashSet<Address>,
     #[cfg(feature = "curve")]
     keyring: Option<Keyring>,
 }
@@ -62,8 +70,8 @@ impl Link {
     pub fn new(options: Options) -> Self {
         Self {
             #[cfg(feature = "curve")]
-            keyring: options.keys.clone().map(|keys| Keyring::new(keys, options.endpoints.len())),
-            has_hung_up: vec![false; options.endpoints.len()],
+            keyring: options.keys.clone().map(|keys| Keyring::new(keys, remembered_max(&options))),
+            hung_up: HashSet::new(),
             zmtp: Zmtp::new(None, options.frame_bytes_max),
             options,
             connection: None,
@@ -76,22 +84,20 @@ impl Link {
 
     /// Opens the connection that the session has requested and sends the queued frames.
     pub fn follow(&mut self, session: &mut impl Dialogue, now: Instant) {
-        if self.connection != session.connection() {
+        if self.is_stale(session) {
             #[cfg(feature = "curve")]
-            if let (Some(keyring), Some(old)) = (&mut self.keyring, self.connection)
+            if let (Some(keyring), Some(old)) = (&mut self.keyring, &self.connection)
                 && self.zmtp.is_open()
             {
-                keyring.accepted(old.endpoint);
+                keyring.accepted(&old.endpoint);
             }
-            self.connection = session.connection();
+            self.connection = session.connection().cloned();
             self.written = 0;
             self.socket = Socket::None;
-            if let Some(connection) = self.connection {
-                self.zmtp =
-                    Zmtp::new(self.mechanism(connection.endpoint), self.options.frame_bytes_max);
-                self.zmtp.listens_first =
-                    std::mem::take(&mut self.has_hung_up[connection.endpoint]);
-                let address = self.options.endpoints[connection.endpoint].clone();
+            if let Some(Connection { endpoint, .. }) = session.connection() {
+                self.zmtp = Zmtp::new(self.mechanism(endpoint), self.options.frame_bytes_max);
+                self.zmtp.listens_first = self.hung_up.remove(endpoint);
+                let address = endpoint.to_string();
                 self.socket = Socket::Connecting(Box::pin(TcpStream::connect(address)));
             }
         }
@@ -110,12 +116,12 @@ impl Link {
     }
 
     #[cfg(feature = "curve")]
-    fn mechanism(&mut self, endpoint: usize) -> Option<Box<dyn Mechanism>> {
+    fn mechanism(&mut self, endpoint: &Address) -> Option<Box<dyn Mechanism>> {
         Some(Box::new(self.keyring.as_mut()?.handshake(endpoint)))
     }
 
     #[cfg(not(feature = "curve"))]
-    fn mechanism(&mut self, _endpoint: usize) -> Option<Box<dyn Mechanism>> {
+    fn mechanism(&mut self, _endpoint: &Address) -> Option<Box<dyn Mechanism>> {
         None
     }
 
@@ -125,7 +131,7 @@ impl Link {
 
     /// Returns whether the session has requested a different connection from the current one.
     pub fn is_stale(&self, session: &impl Dialogue) -> bool {
-        self.connection != session.connection()
+        self.connection.as_ref() != session.connection()
     }
 
     /// Returns whether any output is still waiting to be written to the socket.
@@ -201,7 +207,7 @@ impl Link {
             Err(error) => return Err(self.closed(error.to_string())),
         }
         // Stop if the session ends, because the remaining frames must not be delivered to the next session.
-        while session.connection() == self.connection {
+        while !self.is_stale(session) {
             match self.zmtp.next()? {
                 Some(frame) => session.receive(&frame, now),
                 None => break,
@@ -237,11 +243,14 @@ impl Link {
                 "closed without a greeting: the member stops, or this is the etcd API over TLS";
             return Broken::new(text);
         }
-        if let Some(connection) = self.connection.filter(|_| !self.zmtp.is_open()) {
-            self.has_hung_up[connection.endpoint] = true;
+        if let Some(connection) = self.connection.as_ref().filter(|_| !self.zmtp.is_open()) {
+            if self.hung_up.len() >= remembered_max(&self.options) {
+                self.hung_up.clear();
+            }
+            self.hung_up.insert(connection.endpoint.clone());
             #[cfg(feature = "curve")]
             if let Some(keyring) = &mut self.keyring {
-                return keyring.rejected(connection.endpoint);
+                return keyring.rejected(&connection.endpoint);
             }
         }
         Broken::new(reason)
@@ -250,7 +259,7 @@ impl Link {
     /// Closes the socket and notifies the session that the connection was lost.
     fn fail(&mut self, session: &mut impl Dialogue, reason: &Broken, now: Instant) {
         self.socket = Socket::None;
-        if let Some(connection) = self.connection {
+        if let Some(connection) = &self.connection {
             session.lost(connection.number, reason, now);
         }
     }

@@ -28,6 +28,8 @@ const DEFAULT_PORT: u16 = 2382;
 pub struct Options {
     /// Member addresses in `host:port` form.
     pub(crate) endpoints: Vec<String>,
+    /// `None` means that the client follows the membership if it has several endpoints.
+    pub(crate) follow: Option<bool>,
     pub(crate) timeout: Duration,
     pub(crate) connect_timeout: Duration,
     pub(crate) user: String,
@@ -62,6 +64,7 @@ impl Options {
         }
         Ok(Self {
             endpoints: found,
+            follow: None,
             timeout: Duration::from_secs(5),
             connect_timeout: Duration::from_secs(2),
             user: String::new(),
@@ -86,6 +89,13 @@ impl Options {
     /// Sets how long to wait for a member to respond before trying the next one. Defaults to 2 s.
     pub fn connect_timeout(mut self, timeout: Duration) -> Self {
         self.connect_timeout = timeout;
+        self
+    }
+
+    /// Sets whether the client learns the members' advertised addresses, and turns to them when none of its own
+    /// endpoints serves. By default, it does so if it has several endpoints.
+    pub fn follow(mut self, follows: bool) -> Self {
+        self.follow = Some(follows);
         self
     }
 
@@ -158,6 +168,13 @@ impl Options {
         format!("{}/{}", self.name, env!("CARGO_PKG_VERSION"))
     }
 
+    pub(crate) fn is_encrypted(&self) -> bool {
+        cfg_select! {
+            feature = "curve" => self.keys.is_some(),
+            _ => false,
+        }
+    }
+
     /// Refuses credentials and keys that would have no effect.
     pub(crate) fn check(&self) -> Result<()> {
         if self.user.is_empty() && !self.password.is_empty() {
@@ -180,7 +197,7 @@ impl fmt::Debug for Options {
 }
 
 /// Parses an endpoint and returns it as `host:port`.
-fn parse_endpoint(text: &str) -> Result<String> {
+pub(crate) fn parse_endpoint(text: &str) -> Result<String> {
     let invalid = || Error::invalid(format!("endpoint {text:?}: it must be tcp://host:port"));
     let text = text.trim();
     let address = match text.split_once("://") {

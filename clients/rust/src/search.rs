@@ -8,8 +8,10 @@ use crate::link::Dialogue;
 use crate::messages::{ClientHello, Welcome};
 use crate::options::Options;
 use crate::request::encode;
+use crate::route::{Address, Candidate};
 use crate::session::Connection;
 use crate::zmtp::Broken;
+use std::collections::VecDeque;
 use tokio::time::Instant;
 
 /// The feature that a member lists while it has no leader.
@@ -17,22 +19,28 @@ const LEADERLESS: &str = "leaderless";
 
 pub(crate) struct Search {
     options: Options,
-    /// The session's connection, for which the search runs.
-    origin: Option<Connection>,
+    /// The number of the session's connection, for which the search runs.
+    origin: u64,
+    /// The endpoints that have not been greeted yet.
+    candidates: VecDeque<Candidate>,
+    /// The cluster id that the endpoint being greeted must show.
+    cluster_id: Option<u64>,
     connection: Option<Connection>,
     connections: u64,
     outbox: Vec<Vec<u8>>,
     /// The time at which to give up on the endpoint that is being greeted.
     pub wake_at: Option<Instant>,
     /// The session's connection, and the endpoint that should replace it.
-    pub found: Option<(Connection, usize)>,
+    pub found: Option<(u64, Address)>,
 }
 
 impl Search {
     pub fn new(options: Options) -> Self {
         Self {
             options,
-            origin: None,
+            origin: 0,
+            candidates: VecDeque::new(),
+            cluster_id: None,
             connection: None,
             connections: 0,
             outbox: Vec::new(),
@@ -42,10 +50,11 @@ impl Search {
     }
 
     /// Starts a search, unless one is running.
-    pub fn begin(&mut self, origin: Connection, now: Instant) {
+    pub fn begin(&mut self, origin: u64, candidates: Vec<Candidate>, now: Instant) {
         if self.connection.is_none() {
-            self.origin = Some(origin);
-            self.greet_after(origin.endpoint, now);
+            self.origin = origin;
+            self.candidates = candidates.into();
+            self.go_on(now);
         }
     }
 
@@ -56,16 +65,10 @@ impl Search {
     }
 
     fn go_on(&mut self, now: Instant) {
-        if let Some(connection) = self.connection {
-            self.greet_after(connection.endpoint, now);
-        }
-    }
-
-    fn greet_after(&mut self, previous: usize, now: Instant) {
-        let endpoint = (previous + 1) % self.options.endpoints.len();
-        if self.origin.is_none_or(|origin| origin.endpoint == endpoint) {
+        let Some((endpoint, cluster_id)) = self.candidates.pop_front() else {
             return self.end();
-        }
+        };
+        self.cluster_id = self.options.cluster_id.or(cluster_id);
         self.connections += 1;
         self.connection = Some(Connection { number: self.connections, endpoint });
         let hello = ClientHello { client: self.options.agent(), ..Default::default() };
@@ -82,15 +85,15 @@ impl Search {
     fn is_better(&self, frame: &[u8]) -> bool {
         let frame = Frame::unpack(frame).ok().filter(|frame| frame.kind == kind::WELCOME);
         frame.and_then(|frame| frame.expect::<Welcome>().ok()).is_some_and(|welcome| {
-            self.options.cluster_id.is_none_or(|id| id == welcome.cluster_id)
+            self.cluster_id.is_none_or(|id| id == welcome.cluster_id)
                 && !welcome.features.iter().any(|each| each == LEADERLESS)
         })
     }
 }
 
 impl Dialogue for Search {
-    fn connection(&self) -> Option<Connection> {
-        self.connection
+    fn connection(&self) -> Option<&Connection> {
+        self.connection.as_ref()
     }
 
     fn outbox(&mut self) -> &mut Vec<Vec<u8>> {
@@ -99,7 +102,7 @@ impl Dialogue for Search {
 
     fn receive(&mut self, frame: &[u8], now: Instant) {
         if self.is_better(frame) {
-            self.found = self.origin.zip(self.connection.map(|each| each.endpoint));
+            self.found = self.connection.take().map(|each| (self.origin, each.endpoint));
             self.end();
         } else {
             self.go_on(now);
@@ -107,7 +110,7 @@ impl Dialogue for Search {
     }
 
     fn lost(&mut self, number: u64, _reason: &Broken, now: Instant) {
-        if self.connection.is_some_and(|connection| connection.number == number) {
+        if self.connection.as_ref().is_some_and(|connection| connection.number == number) {
             self.go_on(now);
         }
     }

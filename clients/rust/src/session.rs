@@ -18,6 +18,7 @@
 
 mod calls;
 mod fence;
+mod listing;
 mod login;
 mod stream;
 mod timers;
@@ -37,8 +38,10 @@ use crate::link::Dialogue;
 use crate::messages::{ClientHello, ErrorBody, GoAway, Reason, Welcome};
 use crate::options::{Options, jitter};
 use crate::request::encode;
+use crate::route::{Address, Candidate, Route};
 use crate::zmtp::Broken;
 use fence::Fence;
+use listing::Listing;
 use login::Login;
 use std::collections::{BTreeMap, HashMap, VecDeque};
 use std::sync::Arc;
@@ -72,11 +75,10 @@ enum State {
 }
 
 /// The connection that the driver should maintain. When the number changes, the driver must open a new socket.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+#[derive(Clone, Debug, PartialEq, Eq)]
 pub(crate) struct Connection {
     pub number: u64,
-    /// Index into the list of configured endpoints.
-    pub endpoint: usize,
+    pub endpoint: Address,
 }
 
 pub(crate) struct Session {
@@ -85,23 +87,21 @@ pub(crate) struct Session {
     pub connection: Option<Connection>,
     /// Frames to send on the connection, in order.
     pub outbox: Vec<Vec<u8>>,
-    /// The connection whose member has reported that it has no leader, until the driver starts a search.
-    pub redirected: Option<Connection>,
+    /// The number of the connection whose member has reported that it has no leader, and the members to ask instead,
+    /// until the driver starts a search.
+    pub redirected: Option<(u64, Vec<Candidate>)>,
+    route: Route,
+    listing: Listing,
+    /// Whether HELLO has left out the token, because the member has yet to show that it belongs to the cluster.
+    withholds_token: bool,
     welcome: Welcome,
     login: Login,
     fence: Fence,
     /// Whether any member has ever accepted this client.
     was_welcomed: bool,
-    /// The reason why the most recent connection failed or was closed.
+    /// The reason why the most recent connection failed or was closed, not counting attempts at a spare.
     last_error: Option<Error>,
     connections: u64,
-    endpoint: usize,
-    /// Number of connections that have failed or closed since the last successful response.
-    failures: usize,
-    /// For each endpoint, the earliest time to reconnect after a GOAWAY.
-    away_until: Vec<Instant>,
-    /// The members that have permanently rejected this client, with the error from each.
-    refusals: HashMap<usize, Error>,
     /// The most recently assigned request or stream id.
     last_id: u64,
     inflight: BTreeMap<u64, Exchange>,
@@ -137,20 +137,19 @@ impl Session {
     pub fn new(options: Options, now: Instant) -> Self {
         Self {
             login: Login::new(&options),
-            away_until: vec![now; options.endpoints.len()],
+            route: Route::new(&options),
             options,
             state: State::Idle,
             connection: None,
             outbox: Vec::new(),
             redirected: None,
+            listing: Listing::default(),
+            withholds_token: false,
             welcome: Welcome::default(),
             fence: Fence::default(),
             was_welcomed: false,
             last_error: None,
             connections: 0,
-            endpoint: 0,
-            failures: 0,
-            refusals: HashMap::new(),
             last_id: 0,
             inflight: BTreeMap::new(),
             waiting: VecDeque::new(),
@@ -195,13 +194,16 @@ impl Session {
         let frame = Frame::unpack(frame)?;
         match frame.kind {
             kind::WELCOME if self.state == State::Connecting => self.welcomed(frame.expect()?, now),
+            kind::RES if self.listing.awaits(frame.id) => self.list_answered(&frame, now)?,
             kind::RES => self.answered(&frame, now)?,
             kind::PARTIAL => self.answered_in_part(&frame, now)?,
             kind::ERR => self.refused(frame.id, frame.expect()?, now),
             kind::WATCH => self.watched(&frame, now)?,
             kind::PING => self.outbox.push(pack(kind::PONG, frame.id, &[])),
             kind::GOAWAY => self.sent_away(frame.expect()?, now),
-            kind::REDIRECT if frame.id == 0 => self.redirected = self.connection,
+            kind::REDIRECT if frame.id == 0 => {
+                self.redirected = Some((self.connections, self.route.others()));
+            }
             // Ignore frame types from newer protocol versions.
             _ => {}
         }
@@ -209,11 +211,20 @@ impl Session {
     }
 
     fn welcomed(&mut self, welcome: Welcome, now: Instant) {
+        if let Some(own) = self.route.mismatch(welcome.cluster_id) {
+            let (member, other) = (self.member(), welcome.cluster_id);
+            let detail = format!("{member}: it belongs to cluster {other:x}, not {own:x}");
+            return self.end_connection(Error::disconnected(detail), now, Duration::ZERO, true);
+        }
         if self.options.cluster_id.is_some_and(|id| id != welcome.cluster_id) {
             let detail = format!("{} is of the cluster {}", self.member(), welcome.cluster_id);
             let error = Error::refused(Reason::ClusterIDMismatch).with_detail(detail);
             return self.session_refused(error, now);
         }
+        if std::mem::take(&mut self.withholds_token) {
+            return self.greet(now);
+        }
+        self.listing = Listing::new(self.route.welcomed(welcome.cluster_id, now));
         log::info!("session opened: endpoint={}", self.member());
         let is_offered = welcome.features.iter().any(|each| each == fence::FEATURE);
         self.fence.set_available(is_offered && !welcome.fence_secret.is_empty());
@@ -222,7 +233,6 @@ impl Session {
         self.ready_at = now;
         self.last_answer = now;
         self.unavailable = 0;
-        self.refusals.clear();
         if self.login.is_needed() {
             self.log_in(now);
         } else {
@@ -240,8 +250,10 @@ impl Session {
 
     fn refused(&mut self, id: u64, body: ErrorBody, now: Instant) {
         let error = Error::from(body);
-        let has_others = self.options.endpoints.len() > 1;
-        if has_others && error.reason() == Some(Reason::NotSupportedForLearner) {
+        if self.listing.awaits(id) {
+            self.list_refused(&error, now);
+        } else if self.route.has_others() && error.reason() == Some(Reason::NotSupportedForLearner)
+        {
             self.leave_learner(id, error, now);
         } else if let Some(call) = self.inflight.remove(&id) {
             self.call_refused(id, call, error, now);
@@ -257,27 +269,21 @@ impl Session {
 
     /// Handles a member refusing to open a session, or no longer recognizing the current one.
     fn session_refused(&mut self, error: Error, now: Instant) {
-        if let (State::Connecting, Retry::Never, Some(connection)) =
-            (self.state, error.retry(), self.connection)
-        {
-            self.refusals.insert(connection.endpoint, error.clone());
+        if self.state == State::Connecting && error.retry() == Retry::Never {
+            self.route.refused(error.clone());
         }
         if self.login.mends(&error, 0) {
             self.login.forget_token();
         }
         // If the session merely expired while idle, reconnect to the same member.
         let moves = error.reason() != Some(Reason::SessionExpired);
-        self.end_connection(error.clone(), now, Duration::ZERO, moves);
-        if self.refusals.len() >= self.options.endpoints.len() {
-            self.fence.forget_call();
-            self.fail_everything(&error);
-        }
+        self.end_connection(error, now, Duration::ZERO, moves);
     }
 
     /// Fails all waiting calls and watches immediately instead of letting them time out. Used when no member will
     /// ever accept this client.
     fn fail_everything(&mut self, error: &Error) {
-        self.refusals.clear();
+        self.route.forget_refusals();
         let retries = std::mem::take(&mut self.retries).into_values();
         for call in self.held.drain(..).chain(self.waiting.drain(..)).chain(retries) {
             call.fail(error.clone());
@@ -290,12 +296,9 @@ impl Session {
     fn sent_away(&mut self, goaway: GoAway, now: Instant) {
         let asked = u64::try_from(goaway.reconnect_after_ms).unwrap_or(0);
         let asked = Duration::from_millis(asked.min(10_000)).mul_f64(1.0 + jitter());
-        if let Some(connection) = self.connection {
-            self.away_until[connection.endpoint] = now + asked;
-        }
+        self.route.avoid(now + asked);
         // Add jitter so that the clients of a stopping member do not all reconnect to the next member at once.
-        let has_others = self.options.endpoints.len() > 1;
-        let pause = if has_others { GOAWAY_SPREAD.mul_f64(jitter()) } else { asked };
+        let pause = if self.route.has_others() { GOAWAY_SPREAD.mul_f64(jitter()) } else { asked };
         let error = Error::disconnected(format!("the member has gone: {}", goaway.reason));
         self.take_back(goaway.first_unread_id, &error);
         self.end_connection(error, now, pause, true);
@@ -305,25 +308,32 @@ impl Session {
 
     fn connect(&mut self, now: Instant) {
         self.connections += 1;
-        let count = self.options.endpoints.len();
-        let mut turn = (0..count).map(|step| (self.endpoint + step) % count);
-        let next = turn.find(|&endpoint| self.away_until[endpoint] <= now);
-        self.endpoint = next.unwrap_or(self.endpoint % count);
-        self.connection = Some(Connection { number: self.connections, endpoint: self.endpoint });
+        let endpoint = self.route.pick(now);
+        self.connection = Some(Connection { number: self.connections, endpoint });
         self.state = State::Connecting;
+        self.withholds_token = !self.route.is_at_own() && !self.login.token().is_empty();
+        self.outbox.clear();
+        self.greet(now);
+    }
+
+    fn greet(&mut self, now: Instant) {
         let client = self.options.agent();
-        let token = self.login.token().to_owned();
+        let token = if self.withholds_token { "" } else { self.login.token() }.to_owned();
         let mut hello = ClientHello { client, token, ..Default::default() };
         hello.features = vec![fence::FEATURE.to_owned(), REDIRECT.to_owned()];
-        self.outbox = vec![pack(kind::HELLO, 0, &encode(hello))];
+        self.outbox.push(pack(kind::HELLO, 0, &encode(hello)));
         self.last_received = now;
         self.timer_at = Some(now + self.options.connect_timeout);
     }
 
     /// Handles the loss of the socket for connection `number`.
     pub fn lost(&mut self, number: u64, reason: &Broken, now: Instant) {
-        if self.connection.is_none_or(|connection| connection.number != number) {
+        if !self.is_on(number) {
             return;
+        }
+        // A spare gets one attempt in several rounds, so trying one key each time could outlast a lease.
+        if reason.has_other_keys && !self.route.is_at_own() {
+            return self.connect(now);
         }
         let error = Error::disconnected(format!("{}: {}", self.member(), reason.text));
         let error = error.with_connect_failure(reason.cause);
@@ -341,14 +351,14 @@ impl Session {
         let event =
             if self.state == State::Connecting { "connection failed" } else { "session ended" };
         log::warn!("{event}: endpoint={} error={:?}", self.member(), error.to_string());
+        let is_failed_spare = self.state == State::Connecting && self.route.is_at_spare();
+        let refusal = self.route.final_refusal();
+        let rounds = self.route.failed(moves);
         self.connection = None;
         self.outbox.clear();
         self.streams.clear();
+        self.listing = Listing::default();
         self.learner_refusal = None;
-        self.failures += 1;
-        if moves {
-            self.endpoint += 1;
-        }
         for watch in self.watches.values_mut() {
             watch.suspend();
         }
@@ -358,14 +368,24 @@ impl Session {
                 self.waiting.push_front(call);
             }
         }
-        self.last_error = Some(error);
+        if !is_failed_spare {
+            self.last_error = Some(error);
+        }
+        self.reconnect(rounds, pause, now);
+        if let Some(refusal) = refusal {
+            self.fence.forget_call();
+            self.fail_everything(&refusal);
+        }
+    }
+
+    /// Connects again after the backoff for the given number of failed rounds, if there is pending work.
+    fn reconnect(&mut self, rounds: usize, pause: Duration, now: Instant) {
         let has_calls = !self.waiting.is_empty() || !self.retries.is_empty();
         if !has_calls && self.watches.is_empty() && !self.fence.is_pending() {
             self.state = State::Idle;
             self.timer_at = None;
             return;
         }
-        let rounds = self.failures / self.options.endpoints.len();
         let pause = match rounds.checked_sub(1) {
             Some(doubled) => {
                 pause.max(growing_pause(RECONNECT_PAUSE, RECONNECT_PAUSE_MAX, doubled))
@@ -384,7 +404,7 @@ impl Session {
     /// outcome.
     fn move_on(&mut self, error: &Error, now: Instant) {
         let may_leave = self.state == State::Ready
-            && self.options.endpoints.len() > 1
+            && self.route.has_others()
             && now >= self.ready_at + STAY_MIN
             && self.inflight.values().all(|call| call.is_repeatable);
         if may_leave {
@@ -402,7 +422,7 @@ impl Session {
 
     /// Fails over even if writes are in flight, because a lease would expire if the client waited for them.
     fn rescue_lease(&mut self, now: Instant) {
-        if self.state == State::Ready && self.options.endpoints.len() > 1 {
+        if self.state == State::Ready && self.route.has_others() {
             let error = Error::disconnected(format!("{}: a lease renewal failed", self.member()));
             self.end_connection(error, now, Duration::ZERO, true);
         }
@@ -412,28 +432,28 @@ impl Session {
     pub fn change_member(&mut self, now: Instant) {
         let is_free = self.inflight.values().all(|call| call.is_repeatable);
         if self.state == State::Ready && is_free {
-            self.failures = 0;
+            self.route.works();
             let error = Error::disconnected("the client goes on with another member");
             self.end_connection(error, now, Duration::ZERO, true);
         }
     }
 
-    /// Leaves `origin` for an endpoint that has a leader, unless a write is in flight.
-    pub fn move_to(&mut self, endpoint: usize, origin: Connection, now: Instant) {
-        if self.connection == Some(origin) && self.inflight.values().all(|call| call.is_repeatable)
-        {
+    /// Leaves the connection `origin` for an endpoint that has a leader, unless a write is in flight.
+    pub fn move_to(&mut self, endpoint: Address, origin: u64, now: Instant) {
+        if self.is_on(origin) && self.inflight.values().all(|call| call.is_repeatable) {
             let error = Error::disconnected(format!("{}: it has no leader", self.member()));
-            self.endpoint = endpoint;
-            self.away_until[endpoint] = now;
-            self.failures = 0;
+            self.route.choose(endpoint);
             self.end_connection(error, now, Duration::ZERO, false);
             self.tend_fence(now);
         }
     }
 
+    fn is_on(&self, number: u64) -> bool {
+        self.connection.as_ref().is_some_and(|connection| connection.number == number)
+    }
+
     fn member(&self) -> &str {
-        let connection = self.connection.as_ref();
-        connection.map_or("no member", |connection| &self.options.endpoints[connection.endpoint])
+        self.connection.as_ref().map_or("no member", |connection| &connection.endpoint)
     }
 
     /// Closes the session and fails all calls and watches. Any final frames to send are left in `outbox`.
@@ -469,8 +489,8 @@ impl Session {
 }
 
 impl Dialogue for Session {
-    fn connection(&self) -> Option<Connection> {
-        self.connection
+    fn connection(&self) -> Option<&Connection> {
+        self.connection.as_ref()
     }
 
     fn outbox(&mut self) -> &mut Vec<Vec<u8>> {

@@ -30,15 +30,17 @@ pub struct Broken {
     pub text: Cow<'static, str>,
     /// Set if reconnecting would fail in the same way.
     pub cause: Option<ConnectFailure>,
+    /// Whether the member has rejected one server key, and others are still untried.
+    pub has_other_keys: bool,
 }
 
 impl Broken {
     pub fn new(text: impl Into<Cow<'static, str>>) -> Self {
-        Self { text: text.into(), cause: None }
+        Self { text: text.into(), cause: None, has_other_keys: false }
     }
 
     pub fn caused(cause: ConnectFailure, text: &'static str) -> Self {
-        Self { text: text.into(), cause: Some(cause) }
+        Self { cause: Some(cause), ..Self::new(text) }
     }
 }
 

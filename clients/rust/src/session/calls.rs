@@ -145,10 +145,14 @@ impl Session {
             }
             return;
         }
-        let most = usize::try_from(self.welcome.requests_inflight_max).unwrap_or(1).max(1);
-        while self.state == State::Ready && self.inflight.len() < most {
+        self.ask_for_list_if_due(now);
+        while self.state == State::Ready && self.has_room() {
             match self.waiting.pop_front() {
                 Some(call) if call.is_abandoned() => {}
+                // The login that completes last decides the session's user.
+                Some(call) if call.login.is_some() && self.listing.is_logging_in() => {
+                    return self.waiting.push_front(call);
+                }
                 Some(call) if call.waits_for_fence && self.fence.is_pending() => {
                     self.held.push_back(call)
                 }
@@ -156,6 +160,11 @@ impl Session {
                 None => return,
             }
         }
+    }
+
+    pub(super) fn has_room(&self) -> bool {
+        self.inflight.len()
+            < usize::try_from(self.welcome.requests_inflight_max).unwrap_or(1).max(1)
     }
 
     fn send(&mut self, mut call: Exchange, now: Instant) {
@@ -172,6 +181,16 @@ impl Session {
         self.outbox.push(frame.pack());
         call.sent_at = Some(now);
         self.inflight.insert(self.last_id, call);
+    }
+
+    /// Sends a request that is not a call, and returns its id.
+    pub(super) fn send_own(&mut self, request: Message) -> u64 {
+        self.last_id += 1;
+        let deadline_ms = u32::try_from(self.options.timeout.as_millis() + 1).unwrap_or(u32::MAX);
+        let frame =
+            Frame { kind: kind::REQ, id: self.last_id, deadline_ms, body: &encode(request) };
+        self.outbox.push(frame.pack());
+        self.last_id
     }
 
     pub(super) fn answered(&mut self, frame: &Frame<'_>, now: Instant) -> Result<(), BadBody> {
@@ -204,7 +223,7 @@ impl Session {
         }
         let _ = call.answer.send(Ok(message));
         self.last_answer = now;
-        self.failures = 0;
+        self.route.works();
         self.unavailable = 0;
         self.send_waiting(now);
         Ok(())

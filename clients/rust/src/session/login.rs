@@ -2,10 +2,8 @@
 
 use super::{Session, State};
 use crate::error::{Error, Retry};
-use crate::frame::{Frame, kind};
 use crate::messages::{AuthenticateRequest, AuthenticateResponse, Reason};
 use crate::options::Options;
-use crate::request::encode;
 use std::time::Duration;
 use tokio::time::Instant;
 
@@ -41,6 +39,14 @@ impl Login {
         (self.user, self.password, self.token) = (request.name, request.password, token);
     }
 
+    pub fn request(&self) -> AuthenticateRequest {
+        AuthenticateRequest { name: self.user.clone(), password: self.password.clone() }
+    }
+
+    pub fn keep_token(&mut self, token: String) {
+        self.token = token;
+    }
+
     pub fn forget_token(&mut self) {
         self.token.clear();
     }
@@ -64,18 +70,8 @@ impl Session {
     /// Requests an auth token. No other requests are sent until the token arrives.
     pub(super) fn log_in(&mut self, now: Instant) {
         self.state = State::LoggingIn;
-        self.last_id += 1;
-        self.login.request_id = self.last_id;
-        let (name, password) = (self.login.user.clone(), self.login.password.clone());
-        let timeout = self.options.timeout;
-        let frame = Frame {
-            kind: kind::REQ,
-            id: self.last_id,
-            deadline_ms: u32::try_from(timeout.as_millis() + 1).unwrap_or(u32::MAX),
-            body: &encode(AuthenticateRequest { name, password }),
-        };
-        self.outbox.push(frame.pack());
-        self.timer_at = Some(now + timeout);
+        self.login.request_id = self.send_own(self.login.request().into());
+        self.timer_at = Some(now + self.options.timeout);
     }
 
     /// Logs in again after the request or stream `id` was rejected, unless the session has already done so since
@@ -87,7 +83,7 @@ impl Session {
     }
 
     pub(super) fn logged_in(&mut self, response: AuthenticateResponse, now: Instant) {
-        self.login.token = response.token;
+        self.login.keep_token(response.token);
         if self.state == State::LoggingIn {
             self.last_answer = now;
             self.serve(now);

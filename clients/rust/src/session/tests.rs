@@ -128,7 +128,7 @@ fn a_change_without_an_answer_has_an_unknown_outcome_and_the_member_is_left() {
     let mut put = scene.call(PutRequest::new("a", "1"), false);
     let sent = scene.sent();
     scene.say(kind::RES, sent[0].1, RangeResponse::default());
-    let first = scene.session.connection;
+    let first = scene.session.connection.clone();
     // The member is alive and responds to every PING.
     for _ in 0..5 {
         scene.pass(1000);
@@ -268,7 +268,7 @@ fn a_member_of_another_cluster_is_refused() {
 
 #[test]
 fn a_client_that_has_slept_opens_a_new_session_before_it_sends_a_change() {
-    let (mut scene, _first) = Scene::open(options());
+    let (mut scene, _first) = Scene::open(options().follow(false));
     let id = scene.sent()[0].1;
     scene.say(kind::RES, id, RangeResponse::default());
     scene.now += Duration::from_secs(10);
@@ -297,7 +297,7 @@ fn a_member_that_sends_without_credit_is_left_before_memory_is_full() {
     let stream = Stream::new(WatchCreateRequest::default(), reader, (creation, scene.now));
     scene.session.watch(1, stream, scene.now);
     let id = scene.sent()[1].1;
-    let first = scene.session.connection;
+    let first = scene.session.connection.clone();
     for sequence in 1..=3 * CREDIT.messages {
         let events = vec![Event::default()];
         scene.say(kind::WATCH, id, WatchResponse { sequence, events, ..Default::default() });
@@ -357,4 +357,25 @@ fn frames_of_any_kind_and_order_neither_panic_nor_hang() {
     }
     scene.session.close();
     assert!(answers.into_iter().all(|mut answer| answer.try_recv().is_ok()));
+}
+
+#[test]
+fn the_list_is_asked_for_each_minute_and_its_errors_do_not_make_the_client_leave() {
+    let (mut scene, _first) = Scene::open(options());
+    let id = scene.sent()[0].1;
+    scene.say(kind::RES, id, RangeResponse::default());
+    let first = scene.session.connection.clone();
+    let mut asked_at = Vec::new();
+    for second in 1..200 {
+        scene.pass(1000);
+        scene.session.receive(&pack(kind::PONG, 0, &[]), scene.now);
+        for (_, id, message) in scene.sent() {
+            if let Some(Message::MemberListRequest(_)) = message {
+                asked_at.push(second);
+                scene.say(kind::ERR, id, ErrorBody { number: 44, code: 14, ..Default::default() });
+            }
+        }
+    }
+    assert_eq!(asked_at, [1, 61, 121, 181]);
+    assert_eq!(scene.session.connection, first);
 }

@@ -10,7 +10,8 @@ impl Session {
     /// Returns the time by which `handle_timer` must next be called.
     pub fn wake_at(&self) -> Option<Instant> {
         let retry_at = self.retries.first_key_value().map(|((at, _), _)| *at);
-        [self.timer_at, self.deadline_at, self.progress_at, retry_at].into_iter().flatten().min()
+        let times = [self.timer_at, self.deadline_at, self.progress_at, retry_at, self.list_at()];
+        times.into_iter().flatten().min()
     }
 
     /// Records an event loop iteration. If the loop was paused long enough for the member to expire the session,
@@ -51,6 +52,7 @@ impl Session {
         if self.timer_at.is_some_and(|at| at <= now) {
             self.handle_state_timer(now);
         }
+        self.ask_for_list_if_due(now);
         self.tend_fence(now);
     }
 

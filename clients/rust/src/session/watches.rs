@@ -117,7 +117,7 @@ impl Session {
         let Some(stream) = self.watches.get_mut(&watch) else {
             return Ok(());
         };
-        self.failures = 0;
+        self.route.works();
         match stream.receive(response, frame.body.len()) {
             Progress::Continues => {
                 let is_progress_due = stream.is_progress_wanted && stream.is_open();
