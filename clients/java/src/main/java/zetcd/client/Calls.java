@@ -108,6 +108,10 @@ final class Calls {
         }
     }
 
+    boolean canSend() {
+        return session.isReady() && learnerRefusal == null && inflight.size() < inflightMax;
+    }
+
     void sendWaiting(long now) {
         if (learnerRefusal != null) {
             if (!hasMutationInFlight()) {
@@ -115,10 +119,16 @@ final class Calls {
             }
             return;
         }
-        while (session.isReady() && !waiting.isEmpty() && inflight.size() < inflightMax) {
+        session.listing.askIfDue(now);
+        while (canSend() && !waiting.isEmpty()) {
             Call<?> call = waiting.remove();
             if (call.isDone) {
                 continue;
+            }
+            if (call.login != null && session.listing.isLoggingIn()) {
+                // The login that completes last decides the session's user.
+                waiting.addFirst(call);
+                return;
             }
             if (call.waitsForFence && session.fence.isPending()) {
                 held.add(call);
@@ -285,6 +295,10 @@ final class Calls {
     /** Returns whether a write is in flight. If so, closing the session would leave its outcome unknown. */
     boolean hasMutationInFlight() {
         return inflight.values().stream().anyMatch(each -> !each.isRepeatable);
+    }
+
+    boolean hasLoginInFlight() {
+        return inflight.values().stream().anyMatch(each -> each.login != null);
     }
 
     /** Fails all calls that are waiting to be sent. */

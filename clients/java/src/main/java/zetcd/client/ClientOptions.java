@@ -23,6 +23,8 @@ import java.util.regex.Pattern;
  * @param executor the executor that runs callbacks attached to the client's futures
  * @param keyFiles the key files, or null for none; they are read before each connection and override {@code curve}
  * @param logger the logger for client events, or null to disable logging; it is called on the client's thread
+ * @param follow whether the client learns the members' advertised URLs, and turns to them when none of its endpoints
+ * serves; by default, it does so if it has several endpoints
  */
 public record ClientOptions(
         List<String> endpoints,
@@ -36,7 +38,8 @@ public record ClientOptions(
         int answerBytesMax,
         Executor executor,
         KeyFiles keyFiles,
-        System.Logger logger) {
+        System.Logger logger,
+        boolean follow) {
     private static final int DEFAULT_PORT = 2382;
     private static final Duration TIMEOUT_MAX = Duration.ofMillis(0xffffffffL);
     private static final Pattern ENDPOINT =
@@ -44,7 +47,7 @@ public record ClientOptions(
 
     /** Validates the options. */
     public ClientOptions {
-        endpoints = endpoints.stream().map(ClientOptions::endpoint).distinct().toList();
+        endpoints = normalized(endpoints);
         if (endpoints.isEmpty()) {
             throw new IllegalArgumentException("endpoints: at least one is needed");
         }
@@ -60,6 +63,14 @@ public record ClientOptions(
         if (callsMax < 1 || answerBytesMax < 1) {
             throw new IllegalArgumentException("callsMax, answerBytesMax: must be positive");
         }
+    }
+
+    /** Creates options that follow the membership if there are several endpoints. */
+    public ClientOptions(List<String> endpoints, Duration timeout, Duration connectTimeout, String user,
+            String password, CurveKeys curve, String clientName, int callsMax, int answerBytesMax, Executor executor,
+            KeyFiles keyFiles, System.Logger logger) {
+        this(endpoints, timeout, connectTimeout, user, password, curve, clientName, callsMax, answerBytesMax, executor,
+                keyFiles, logger, normalized(endpoints).size() > 1);
     }
 
     /** Creates options without key files or a logger. */
@@ -82,7 +93,11 @@ public record ClientOptions(
         return value;
     }
 
-    private static String endpoint(String text) {
+    private static List<String> normalized(List<String> endpoints) {
+        return endpoints.stream().map(ClientOptions::endpoint).distinct().toList();
+    }
+
+    static String endpoint(String text) {
         Matcher match = ENDPOINT.matcher(text.strip());
         int port = match.matches() && match.group(2) != null ? Integer.parseInt(match.group(2)) : DEFAULT_PORT;
         if (!match.matches() || port < 1 || port > 65_535) {
@@ -94,25 +109,31 @@ public record ClientOptions(
     /** Returns a copy with the given call timeout. */
     public ClientOptions withTimeout(Duration timeout) {
         return new ClientOptions(endpoints, timeout, connectTimeout, user, password, curve, clientName, callsMax,
-                answerBytesMax, executor, keyFiles, logger);
+                answerBytesMax, executor, keyFiles, logger, follow);
     }
 
     /** Returns a copy with the given connect timeout. */
     public ClientOptions withConnectTimeout(Duration connectTimeout) {
         return new ClientOptions(endpoints, timeout, connectTimeout, user, password, curve, clientName, callsMax,
-                answerBytesMax, executor, keyFiles, logger);
+                answerBytesMax, executor, keyFiles, logger, follow);
+    }
+
+    /** Returns a copy that does or does not follow the cluster to the members' advertised URLs. */
+    public ClientOptions withFollow(boolean follow) {
+        return new ClientOptions(endpoints, timeout, connectTimeout, user, password, curve, clientName, callsMax,
+                answerBytesMax, executor, keyFiles, logger, follow);
     }
 
     /** Returns a copy with the given login credentials. */
     public ClientOptions withUser(String user, String password) {
         return new ClientOptions(endpoints, timeout, connectTimeout, user, password, curve, clientName, callsMax,
-                answerBytesMax, executor, keyFiles, logger);
+                answerBytesMax, executor, keyFiles, logger, follow);
     }
 
     /** Returns a copy that uses the given keys to encrypt connections. */
     public ClientOptions withCurve(CurveKeys curve) {
         return new ClientOptions(endpoints, timeout, connectTimeout, user, password, curve, clientName, callsMax,
-                answerBytesMax, executor, null, logger);
+                answerBytesMax, executor, null, logger, follow);
     }
 
     /**
@@ -127,25 +148,25 @@ public record ClientOptions(
     public ClientOptions withKeyFiles(Path serverKeysFile, Path keyFile) {
         KeyFiles files = new KeyFiles(serverKeysFile, keyFile);
         return new ClientOptions(endpoints, timeout, connectTimeout, user, password, files.read(), clientName, callsMax,
-                answerBytesMax, executor, files, logger);
+                answerBytesMax, executor, files, logger, follow);
     }
 
     /** Returns a copy that logs connections, fences, lost leases and failed lock releases to the given logger. */
     public ClientOptions withLogger(System.Logger logger) {
         return new ClientOptions(endpoints, timeout, connectTimeout, user, password, curve, clientName, callsMax,
-                answerBytesMax, executor, keyFiles, logger);
+                answerBytesMax, executor, keyFiles, logger, follow);
     }
 
     /** Returns a copy with the given limits on outstanding calls and response size. */
     public ClientOptions withLimits(int callsMax, int answerBytesMax) {
         return new ClientOptions(endpoints, timeout, connectTimeout, user, password, curve, clientName, callsMax,
-                answerBytesMax, executor, keyFiles, logger);
+                answerBytesMax, executor, keyFiles, logger, follow);
     }
 
     /** Returns a copy that uses the given executor to run callbacks attached to the client's futures. */
     public ClientOptions withExecutor(Executor executor) {
         return new ClientOptions(endpoints, timeout, connectTimeout, user, password, curve, clientName, callsMax,
-                answerBytesMax, executor, keyFiles, logger);
+                answerBytesMax, executor, keyFiles, logger, follow);
     }
 
     /** Returns a string representation that omits the password. */

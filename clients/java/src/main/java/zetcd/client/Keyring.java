@@ -1,6 +1,5 @@
 package zetcd.client;
 
-import java.util.HashMap;
 import java.util.Map;
 import org.zeromq.ZMQ;
 
@@ -20,8 +19,8 @@ final class Keyring {
     /** The current keys, or null if encryption is disabled. */
     private CurveKeys keys;
     /** The index of the server key to try next for each member. */
-    private final Map<String, Integer> positions = new HashMap<>();
-    private final Map<String, Integer> failures = new HashMap<>();
+    private final Map<String, Integer> positions = Recent.map();
+    private final Map<String, Integer> failures = Recent.map();
 
     Keyring(ClientOptions options) {
         this.files = options.keyFiles();
@@ -65,8 +64,11 @@ final class Keyring {
      */
     Loss rejected(String member) {
         positions.merge(member, 1, Integer::sum);
-        return failures.merge(member, 1, Integer::sum) < Math.max(FAILURES_MIN, 2 * keys.memberKeys().size())
-                ? new Loss("the member has ended the handshake: it has another key, or it stops")
-                : new Loss("the member has none of the server keys", ConnectFailure.KEYS_REFUSED);
+        int failed = failures.merge(member, 1, Integer::sum);
+        int count = keys.memberKeys().size();
+        boolean hasOtherKeys = failed % count != 0;
+        return failed < Math.max(FAILURES_MIN, 2 * count)
+                ? new Loss("the member has ended the handshake: it has another key, or it stops", null, hasOtherKeys)
+                : new Loss("the member has none of the server keys", ConnectFailure.KEYS_REFUSED, hasOtherKeys);
     }
 }

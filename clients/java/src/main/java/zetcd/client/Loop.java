@@ -217,7 +217,7 @@ final class Loop implements AutoCloseable {
         if (session.redirected != null) {
             Session.Connection origin = session.redirected;
             session.redirected = null;
-            search.begin(origin);
+            search.begin(origin, session.route.others());
         }
         session.turn(now);
         runTasks();

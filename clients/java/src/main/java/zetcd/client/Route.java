@@ -1,17 +1,49 @@
 package zetcd.client;
 
+import java.util.ArrayList;
+import java.util.Collections;
 import java.util.HashMap;
+import java.util.HashSet;
 import java.util.List;
 import java.util.Map;
+import java.util.Set;
+import java.util.concurrent.TimeUnit;
 import java.util.random.RandomGenerator;
+import java.util.stream.Stream;
+import zetcd.messages.Member;
 
-/** Decides which member to connect to next, and when. */
+/**
+ * Decides which member to connect to next, and when, and follows the cluster to new addresses. See "Following the
+ * membership" in the protocol specification.
+ */
 final class Route {
+    static final long LIST_INTERVAL = TimeUnit.MINUTES.toNanos(1);
+    /** A program that ends this soon after its first WELCOME never asks for the members. */
+    static final long FIRST_LIST_DELAY = TimeUnit.SECONDS.toNanos(1);
     private static final Pause PAUSE = new Pause(50, 1000);
 
-    private final List<String> endpoints;
+    private final List<String> own;
+    private final boolean follows;
+    private final boolean isEncrypted;
     private final RandomGenerator random;
+    /** The id in the last WELCOME from an own URL. */
+    private long clusterId;
+    private long firstListAt = Session.NEVER;
+    /** The URL that gave the last list, or null. */
+    private String source;
+    private long listedAt;
+    /** The own URLs that have been in a list. */
+    private final Set<String> onceListed = new HashSet<>();
+    private boolean prefersListed;
+    /** Never empty. */
+    private List<String> preferred;
+    private List<String> spares = List.of();
+    private String current;
+    /** The index of the preferred URL that was tried last. */
     private int position;
+    /** The number of preferred URLs that this round has tried. */
+    private int tried = 1;
+    private int nextSpare;
     /** The number of consecutive failed connections. */
     private int failures;
     /** The earliest reconnect time for each member that has asked the client to back off. */
@@ -19,35 +51,51 @@ final class Route {
     /** Members that have permanently rejected this client. */
     private final Map<String, ZetcdException> refusals = new HashMap<>();
 
-    Route(List<String> endpoints, RandomGenerator random) {
-        this.endpoints = endpoints;
+    Route(ClientOptions options, RandomGenerator random) {
+        this.own = options.endpoints();
+        this.follows = options.follow();
+        this.isEncrypted = options.curve() != null || options.keyFiles() != null;
         this.random = random;
+        this.preferred = own;
+        this.current = own.getFirst();
     }
 
     String endpoint() {
-        return endpoints.get(position);
+        return current;
     }
 
     boolean hasOthers() {
-        return endpoints.size() > 1;
+        return preferred.size() + spares.size() > 1;
     }
 
+    boolean isAtOwn() {
+        return own.contains(current);
+    }
+
+    boolean isAtSpare() {
+        return !preferred.contains(current);
+    }
+
+    // --- choosing -----------------------------------------------------------------------------
+
+    /** Records that the current member has served the client, so that a new round begins if it fails. */
     void works() {
         failures = 0;
-        refusals.clear();
+        tried = 0;
     }
 
     void failed(boolean moves) {
         failures++;
         if (moves) {
-            position = (position + 1) % endpoints.size();
+            advance();
         }
     }
 
     /** Makes the next connection go to the given member, without a backoff. */
     void choose(String endpoint) {
-        position = endpoints.indexOf(endpoint);
+        moveTo(endpoint);
         avoided.remove(endpoint);
+        tried = 0;
         excuse();
     }
 
@@ -57,43 +105,124 @@ final class Route {
     }
 
     void avoid(long until) {
-        avoided.put(endpoint(), until);
+        avoided.put(current, until);
     }
 
-    /**
-     * Records that the current member has permanently rejected this client. Returns true if all members have done so.
-     */
-    boolean refused(ZetcdException error) {
-        refusals.put(endpoint(), error);
-        return refusals.size() == endpoints.size();
+    /** Records that the current member has permanently rejected this client. */
+    void refused(ZetcdException error) {
+        refusals.put(current, error);
     }
 
     void forgetRefusals() {
         refusals.clear();
     }
 
+    /** Returns the error with which to fail all calls now that the current attempt has failed, or null to go on. */
+    ZetcdException finalRefusal() {
+        boolean isFinal = refusals.keySet().containsAll(preferred) && (spares.isEmpty() || isAtSpare());
+        return isFinal ? refusals.get(preferred.get(position)) : null;
+    }
+
     /** Returns the backoff delay for the current number of failures. */
     long pause() {
-        int rounds = failures / endpoints.size();
+        int rounds = failures / roundLength();
         return rounds == 0 ? 0 : PAUSE.after(rounds - 1, random);
     }
 
     /** Selects the next usable member, and returns the earliest time at which the client may connect to it. */
     long next(long now) {
-        int best = position;
-        long earliest = Long.MAX_VALUE;
-        for (int i = 0; i < endpoints.size(); i++) {
-            int candidate = (position + i) % endpoints.size();
-            long from = avoided.getOrDefault(endpoints.get(candidate), now);
-            if (from < earliest) {
-                earliest = from;
-                best = candidate;
-            }
+        String best = current;
+        for (int left = roundLength(); left > 0; left--) {
+            long from = avoided.getOrDefault(current, now);
             if (from <= now) {
-                break;
+                return now;
             }
+            best = from < avoided.get(best) ? current : best;
+            advance();
         }
-        position = best;
-        return Math.max(earliest, now);
+        moveTo(best);
+        return avoided.get(best);
+    }
+
+    /** Returns the other URLs, in the order in which a search asks them. */
+    List<String> others() {
+        List<String> all = new ArrayList<>(preferred);
+        Collections.rotate(all, -position - 1);
+        all.addAll(spares);
+        all.remove(current);
+        return all;
+    }
+
+    private int roundLength() {
+        return preferred.size() + (spares.isEmpty() ? 0 : 1);
+    }
+
+    private void moveTo(String endpoint) {
+        current = endpoint;
+        position = isAtSpare() ? position : preferred.indexOf(endpoint);
+    }
+
+    /** A round has only one spare, because behind a tunnel the advertised URLs are black holes. */
+    private void advance() {
+        if (tried >= preferred.size() && !spares.isEmpty()) {
+            current = spares.get(nextSpare);
+            nextSpare = (nextSpare + 1) % spares.size();
+            tried = 0;
+        } else {
+            position = (position + 1) % preferred.size();
+            current = preferred.get(position);
+            tried++;
+        }
+    }
+
+    // --- checking and learning ----------------------------------------------------------------
+
+    long clusterId() {
+        return clusterId;
+    }
+
+    /** Returns whether a URL that has shown the given cluster id may get a token, a password or a request. */
+    boolean trusts(String endpoint, long shownId) {
+        return shownId == clusterId || own.contains(endpoint);
+    }
+
+    /** Records that a session has opened, and returns when it should first ask for the members. */
+    long welcomed(long shownId, long now) {
+        refusals.clear();
+        if (shownId != clusterId) {
+            clusterId = shownId;
+            source = null;
+            onceListed.clear();
+            prefersListed = false;
+            arrange(List.of());
+        }
+        firstListAt = Math.min(firstListAt, now + FIRST_LIST_DELAY);
+        return !follows ? Session.NEVER : current.equals(source) ? listedAt + LIST_INTERVAL : firstListAt;
+    }
+
+    /** Takes the member list that the current member has given. */
+    void learn(List<Member> members, long now) {
+        List<String> listed = Advertised.usable(members, current, isEncrypted);
+        source = current;
+        listedAt = now;
+        own.stream().filter(listed::contains).forEach(onceListed::add);
+        prefersListed = !isAtOwn() || prefersListed && listed.contains(current);
+        arrange(listed);
+    }
+
+    /** Divides the listed and own URLs into preferred ones and spares. */
+    private void arrange(List<String> listed) {
+        List<String> unretired = own.stream()
+                .filter(each -> !onceListed.contains(each) || listed.contains(each) || each.equals(current))
+                .toList();
+        List<String> best = prefersListed ? listed : unretired;
+        preferred = best.isEmpty() ? own : best;
+        List<String> all = Stream.concat(listed.stream(), own.stream()).distinct().toList();
+        spares = all.stream().filter(each -> !preferred.contains(each)).toList();
+        position = preferred.size() - 1;
+        moveTo(current);
+        tried = 0;
+        nextSpare = 0;
+        avoided.keySet().retainAll(all);
     }
 }

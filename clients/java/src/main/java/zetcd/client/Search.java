@@ -1,5 +1,6 @@
 package zetcd.client;
 
+import java.util.Iterator;
 import java.util.List;
 
 /**
@@ -7,6 +8,9 @@ import java.util.List;
  * greets each other endpoint in turn, so the session keeps working. All methods run on the client's thread.
  */
 final class Search implements AutoCloseable {
+    /** The feature that a member lists while it has no leader. */
+    private static final String LEADERLESS = "leaderless";
+
     private final ClientOptions options;
     private final Loop loop;
     /** The second event loop, or null until the first search. */
@@ -19,29 +23,30 @@ final class Search implements AutoCloseable {
     }
 
     /** Starts a search on behalf of the given connection, unless one is running. */
-    void begin(Session.Connection origin) {
+    void begin(Session.Connection origin, List<String> candidates) {
         if (!isRunning) {
-            greetAfter(origin.endpoint(), origin);
+            greetNext(candidates.iterator(), origin);
         }
     }
 
-    private void greetAfter(String previous, Session.Connection origin) {
-        List<String> endpoints = options.endpoints();
-        String endpoint = endpoints.get((endpoints.indexOf(previous) + 1) % endpoints.size());
+    private void greetNext(Iterator<String> candidates, Session.Connection origin) {
         isRunning = false;
-        if (endpoint.equals(origin.endpoint()) || loop.isClosed()) {
+        if (!candidates.hasNext() || loop.isClosed()) {
             return;
         }
         if (scout == null) {
             scout = new Loop(options.withUser("", "").withLogger(null));
         }
         isRunning = true;
-        scout.execute((visitor, begun) -> visitor.visit(endpoint, begun, hasLeader -> loop.execute((session, now) -> {
-            if (hasLeader) {
+        String endpoint = candidates.next();
+        scout.execute((visitor, begun) -> visitor.visit(endpoint, begun, welcome -> loop.execute((session, now) -> {
+            if (welcome != null
+                    && !welcome.features().contains(LEADERLESS)
+                    && session.route.trusts(endpoint, welcome.clusterId())) {
                 isRunning = false;
                 session.moveTo(endpoint, origin, now);
             } else {
-                greetAfter(endpoint, origin);
+                greetNext(candidates, origin);
             }
         })));
     }

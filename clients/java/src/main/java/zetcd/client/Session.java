@@ -41,8 +41,6 @@ final class Session {
     private static final long PAUSE_MILLIS_MAX = 10_000;
     /** The feature with which a client asks to be told that its member has no leader. */
     private static final String REDIRECT = "redirect";
-    /** The feature that a member lists while it has no leader. */
-    private static final String LEADERLESS = "leaderless";
 
     enum State { IDLE, CONNECTING, LOGGING_IN, READY, PAUSED, CLOSED }
 
@@ -57,6 +55,7 @@ final class Session {
     final Calls calls = new Calls(this);
     final Fence fence = new Fence(this);
     final Watches watches = new Watches(this);
+    final Listing listing = new Listing(this);
     /** Frames to send on the current connection, in order. */
     final Deque<byte[]> outbox = new ArrayDeque<>();
     Connection connection;
@@ -67,8 +66,11 @@ final class Session {
     Connection redirected;
 
     /** Receives the result of the {@link #visit} in progress, if there is one. */
-    private Consumer<Boolean> visitor;
+    private Consumer<Welcome> visitor;
     private State state = State.IDLE;
+    /** Whether HELLO has left out the token, because the member has yet to show that it belongs to the cluster. */
+    private boolean withholdsToken;
+    /** Why the most recent connection failed or was closed, not counting attempts at a spare. */
     private ZetcdException lastError;
     private long connectionsCount;
     private long lastId;
@@ -85,7 +87,7 @@ final class Session {
         this.options = options;
         this.random = random;
         this.log = new Log(options.logger());
-        this.route = new Route(options.endpoints(), random);
+        this.route = new Route(options, random);
         this.login = new Login(options.user(), options.password());
     }
 
@@ -111,6 +113,12 @@ final class Session {
         if (connection != null) {
             outbox.add(frame);
         }
+    }
+
+    /** Sends a request that is not a call, and returns its id. */
+    long request(byte[] body) {
+        send(Frame.encode(Frame.REQ, nextId(), Math.max(1, options.timeout().toMillis()), body));
+        return lastId;
     }
 
     /** Starts connecting if the session is idle. */
@@ -158,6 +166,18 @@ final class Session {
         if (state != State.CONNECTING) {
             return;
         }
+        if (!route.trusts(route.endpoint(), welcome.clusterId())) {
+            String detail = "%s: it belongs to cluster %x, not %x"
+                    .formatted(route.endpoint(), welcome.clusterId(), route.clusterId());
+            end(new NotConnectedException(detail), now, true);
+            return;
+        }
+        if (withholdsToken) {
+            withholdsToken = false;
+            timerAt = now + options.connectTimeout().toNanos();
+            greet();
+            return;
+        }
         long ping = Math.min(welcome.pingIntervalMs(), PING_INTERVAL_MILLIS_MAX);
         pingInterval = ping > 0 ? TimeUnit.MILLISECONDS.toNanos(ping) : 2 * SECOND;
         long dead = Math.min(welcome.deadAfterMs(), 10 * PING_INTERVAL_MILLIS_MAX);
@@ -167,7 +187,7 @@ final class Session {
         fence.begin(welcome);
         wasWelcomed = true;
         readyAt = lastTurn = now;
-        route.forgetRefusals();
+        listing.reset(route.welcomed(welcome.clusterId(), now));
         calls.begin(welcome.requestsInflightMax(), welcome.requestBytesMax(), now);
         if (login.isNeeded()) {
             logIn(now);
@@ -185,13 +205,19 @@ final class Session {
     }
 
     private void answered(Frame frame, long now) {
-        if (!calls.answered(frame, now) && frame.requestId() == login.requestId && state == State.LOGGING_IN) {
+        if (listing.awaits(frame.requestId())) {
+            listing.answered(frame, now);
+        } else if (!calls.answered(frame, now) && frame.requestId() == login.requestId && state == State.LOGGING_IN) {
             login.token = frame.body(AuthenticateResponse.class).token();
             serve(now);
         }
     }
 
     private void refused(long id, ZetcdException error, long now) {
+        if (listing.awaits(id)) {
+            listing.refused(error, now);
+            return;
+        }
         if (error.kind() == ErrorKind.NOT_SUPPORTED_FOR_LEARNER && route.hasOthers()) {
             calls.leaveLearner(id, error, now);
             return;
@@ -207,13 +233,11 @@ final class Session {
     }
 
     private void sessionRefused(ZetcdException error, long now) {
-        boolean isFinal = state == State.CONNECTING && error.retry() == Retry.NEVER && route.refused(error);
+        if (state == State.CONNECTING && error.retry() == Retry.NEVER) {
+            route.refused(error);
+        }
         // If the session merely expired, reconnect to the same member.
         end(error, now, error.kind() != ErrorKind.SESSION_EXPIRED);
-        if (isFinal) {
-            fence.forgetCall();
-            failEverything(error);
-        }
     }
 
     private void failEverything(ZetcdException error) {
@@ -235,9 +259,7 @@ final class Session {
 
     private void logIn(long now) {
         state = State.LOGGING_IN;
-        login.requestId = nextId();
-        long millis = options.timeout().toMillis();
-        send(Frame.encode(Frame.REQ, login.requestId, Math.max(1, millis), login.request()));
+        login.requestId = request(login.request());
         timerAt = now + options.timeout().toNanos();
     }
 
@@ -279,8 +301,16 @@ final class Session {
     private void connect() {
         connection = new Connection(++connectionsCount, route.endpoint());
         outbox.clear();
-        ClientHello hello = new ClientHello().withFeatures(List.of(Fence.FEATURE, REDIRECT));
-        send(Frame.encode(Frame.HELLO, 0, 0, hello.withClient(options.clientName()).withToken(login.token).toBytes()));
+        withholdsToken = !route.isAtOwn() && !login.token.isEmpty();
+        greet();
+    }
+
+    private void greet() {
+        ClientHello hello = new ClientHello()
+                .withFeatures(List.of(Fence.FEATURE, REDIRECT))
+                .withClient(options.clientName())
+                .withToken(withholdsToken ? "" : login.token);
+        send(Frame.encode(Frame.HELLO, 0, 0, hello.toBytes()));
     }
 
     /** Replaces a connection that has not carried any data with a new connection to the same member. */
@@ -293,6 +323,11 @@ final class Session {
     /** Handles the loss of a connection's socket. */
     void lost(long number, Loss loss, long now) {
         if (connection == null || connection.number != number) {
+            return;
+        }
+        // A spare gets one attempt in several rounds, so trying one key each time could outlast a lease.
+        if (loss.hasOtherKeys() && !route.isAtOwn()) {
+            connectFrom(now, now);
             return;
         }
         // Keep retrying if these options have worked before, because they may work again (for example, after a key
@@ -310,8 +345,12 @@ final class Session {
         String event = state == State.CONNECTING ? "connection failed" : "session ended";
         log.warn(event, "endpoint=" + (connection == null ? route.endpoint() : connection.endpoint) + " error="
                 + error.getMessage());
-        endVisit(false);
-        lastError = error;
+        endVisit(null);
+        if (state != State.CONNECTING || !route.isAtSpare()) {
+            lastError = error;
+        }
+        ZetcdException refusal = route.finalRefusal();
+        listing.reset(NEVER);
         connection = null;
         outbox.clear();
         route.failed(moves);
@@ -322,6 +361,10 @@ final class Session {
             timerAt = NEVER;
         } else {
             connectFrom(now + Math.max(pause, route.pause()), now);
+        }
+        if (refusal != null) {
+            fence.forgetCall();
+            failEverything(refusal);
         }
     }
 
@@ -350,21 +393,21 @@ final class Session {
         }
     }
 
-    /** Greets a member, and reports whether it has a leader. Only for a session without calls; see {@link Search}. */
-    void visit(String endpoint, long now, Consumer<Boolean> result) {
+    /** Greets a member, and reports its WELCOME or null. Only for a session without calls; see {@link Search}. */
+    void visit(String endpoint, long now, Consumer<Welcome> result) {
         visitor = result;
         route.choose(endpoint);
         want(now);
     }
 
     private void visited(Frame first, long now) {
-        endVisit(first.type() == Frame.WELCOME && !first.body(Welcome.class).features().contains(LEADERLESS));
+        endVisit(first.type() == Frame.WELCOME ? first.body(Welcome.class) : null);
         end(new NotConnectedException("the visit is over"), now, false);
     }
 
-    private void endVisit(boolean hasLeader) {
+    private void endVisit(Welcome welcome) {
         if (visitor != null) {
-            visitor.accept(hasLeader);
+            visitor.accept(welcome);
             visitor = null;
         }
     }
@@ -385,7 +428,7 @@ final class Session {
     // --- time ---------------------------------------------------------------------------------
 
     long wakeAt() {
-        return Math.min(timerAt, Math.min(calls.wakeAt(), watches.wakeAt()));
+        return Math.min(Math.min(timerAt, listing.wakeAt()), Math.min(calls.wakeAt(), watches.wakeAt()));
     }
 
     /**
@@ -405,6 +448,7 @@ final class Session {
     void handleTimer(long now) {
         calls.handleTimer(now);
         watches.handleTimer(now);
+        listing.askIfDue(now);
         if (now < timerAt) {
             return;
         }

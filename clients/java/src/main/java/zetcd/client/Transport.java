@@ -7,7 +7,6 @@ import java.net.InetAddress;
 import java.net.InetSocketAddress;
 import java.nio.ByteBuffer;
 import java.nio.channels.Pipe;
-import java.util.HashMap;
 import java.util.Map;
 import java.util.concurrent.CompletableFuture;
 import java.util.concurrent.atomic.AtomicBoolean;
@@ -46,7 +45,7 @@ final class Transport implements AutoCloseable {
      * The number of connections to each endpoint that never received a frame. Used to rotate through the endpoint's
      * addresses.
      */
-    private final Map<String, Integer> fruitless = new HashMap<>();
+    private final Map<String, Integer> fruitless = Recent.map();
     private ZMQ.Socket socket;
     private volatile Session.Connection connection;
     /** The pending address lookup for the connection, or null once the address is known. */
@@ -140,8 +139,7 @@ final class Transport implements AutoCloseable {
         }
         connection = wanted;
         if (wanted != null) {
-            String host = wanted.endpoint().replaceAll("^tcp://\\[?|\\]?:\\d+$", "");
-            lookup = names.find(host);
+            lookup = names.find(Advertised.host(wanted.endpoint()));
             lookup.thenRun(this::wake);
         }
     }

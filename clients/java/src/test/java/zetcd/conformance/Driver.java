@@ -81,6 +81,9 @@ public final class Driver {
             Path own = command.get("key_file") instanceof String file ? Path.of(file) : null;
             options = options.withKeyFiles(Path.of(members), own);
         }
+        if (command.get("follow") instanceof Boolean follow) {
+            options = options.withFollow(follow);
+        }
         return new ZetcdClient(options);
     }
 
