@@ -29,9 +29,9 @@ endif()
 
 # Compiled once: the tests look inside, where the library shows its users nothing.
 add_library(zetcd_objects OBJECT
-  src/arena.c src/calls.c src/claims.c src/client.c src/decode.c src/encode.c src/errors.c src/fence.c src/keys.c
-  src/lease.c src/log.c src/loss.c src/messages.c src/parts.c src/probe.c src/recipes.c src/requests.c src/search.c
-  src/session.c src/streams.c src/transport.c)
+  src/advertised.c src/arena.c src/calls.c src/claims.c src/client.c src/decode.c src/encode.c src/errors.c src/fence.c
+  src/keys.c src/lease.c src/listing.c src/log.c src/loss.c src/messages.c src/parts.c src/probe.c src/recipes.c
+  src/requests.c src/route.c src/search.c src/session.c src/streams.c src/transport.c)
 target_include_directories(zetcd_objects PUBLIC include)
 target_link_libraries(zetcd_objects PUBLIC PkgConfig::ZMQ Threads::Threads)
 set_target_properties(zetcd_objects PROPERTIES C_VISIBILITY_PRESET hidden POSITION_INDEPENDENT_CODE ON)

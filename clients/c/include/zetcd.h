@@ -103,6 +103,14 @@ ZETCD_API int zetcd_call(zetcd *client, int tag, const void *request, void **res
 
 /* --- Clients ------------------------------------------------------------------------------------------ */
 
+/** Whether a client learns the members' advertised URLs, and turns to them when none of its own endpoints serves. */
+enum zetcd_follow {
+    /** It does so if it has several endpoints. */
+    ZETCD_FOLLOW_DEFAULT,
+    ZETCD_FOLLOW_ON,
+    ZETCD_FOLLOW_OFF
+};
+
 /** Client options. A field that is left at zero takes its default value. A timeout of -1 means no limit. */
 typedef struct zetcd_options {
     /** Timeout for each call in milliseconds, including retries and failover. 0 means the default of 5000. */
@@ -127,6 +135,8 @@ typedef struct zetcd_options {
     size_t calls_max;
     /** Maximum size of a frame received from a server, in bytes. 0 means the default of 256 MiB. */
     int64_t frame_bytes_max;
+    /** Whether to follow the cluster to new addresses. */
+    enum zetcd_follow follow;
 } zetcd_options;
 
 /**

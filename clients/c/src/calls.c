@@ -122,13 +122,38 @@ bool calls_have_unanswered_write(const zetcd *client)
     return false;
 }
 
+static bool is_login(const call *each)
+{
+    return each->type->request == &type_authenticate_request;
+}
+
+bool calls_have_unanswered_login(const zetcd *client)
+{
+    for (const call *each = client->in_flight.first; each != nullptr; each = each->next)
+        if (is_login(each))
+            return true;
+    return false;
+}
+
+bool calls_can_send(const zetcd *client)
+{
+    return client->state == READY && client->in_flight.count < client->in_flight_max;
+}
+
+bool calls_are_due(const zetcd *client)
+{
+    const call *next = client->waiting.first;
+    /* Two logins must not overlap, because the one that completes last decides the session's user. */
+    return next != nullptr && calls_can_send(client) && !(is_login(next) && listing_is_logging_in(client));
+}
+
 void calls_send(zetcd *client)
 {
     bool is_open = client->state == READY || client->state == LOGGING_IN;
     if (is_open && client->in_flight_max == 0 && !calls_have_unanswered_write(client))
         session_lost(client, "it is a learner");
-    while (
-        client->state == READY && client->waiting.first != nullptr && client->in_flight.count < client->in_flight_max) {
+    listing_ask_if_due(client);
+    while (calls_are_due(client)) {
         call *each = client->waiting.first;
         if (each->body.size > (uint64_t)client->request_bytes_max) {
             zetcd_error error;
@@ -170,7 +195,8 @@ void call_answered(zetcd *client, call *each, const uint8_t *body, size_t size, 
         zetcd_free(response);
         return;
     }
-    client->failures = client->unavailable_count = 0;
+    route_works(&client->route);
+    client->unavailable_count = 0;
     each->response = response;
     finish(client, each, &(zetcd_error){});
     calls_send(client);
@@ -324,7 +350,7 @@ void calls_timers(zetcd *client)
         expire_list(client, &client->paused);
         if (is_mute) {
             zetcd_error error;
-            set_not_connected(&error, client->endpoints[client->position].url, "it answers nothing");
+            set_not_connected(&error, route_current(&client->route)->url, "it answers nothing");
             session_move_on(client, &error);
         }
     }

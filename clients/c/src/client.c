@@ -47,25 +47,11 @@ static bool own_options(zetcd *client, const zetcd_options *options)
     return is_owned && (client->token != nullptr || to->token == nullptr || *to->token == 0);
 }
 
-/** Split a comma-separated string into member URLs. */
 static int own_endpoints(zetcd *client, const char *endpoints, zetcd_error *error)
 {
-    size_t count = 1;
-    for (const char *each = endpoints; *each != 0; each++)
-        count += *each == ',';
     client->urls = strdup(endpoints);
-    client->endpoints_text = strdup(endpoints);
-    client->endpoints = calloc(count, sizeof(endpoint));
-    if (client->urls == nullptr || client->endpoints_text == nullptr || client->endpoints == nullptr)
-        return fail_memory(error);
-    char *rest = nullptr;
-    for (char *url = strtok_r(client->endpoints_text, ", ", &rest); url != nullptr;
-        url = strtok_r(nullptr, ", ", &rest)) {
-        if (strncmp(url, "tcp://", 6) != 0 || strrchr(url + 6, ':') == nullptr)
-            return fail_argument(error, "an endpoint must be tcp://host:port");
-        client->endpoints[client->endpoints_count++].url = url;
-    }
-    return client->endpoints_count > 0 ? 0 : fail_argument(error, "endpoints must not be empty");
+    return client->urls != nullptr ? route_init(&client->route, endpoints, &client->options, error)
+                                   : fail_memory(error);
 }
 
 static void destroy(zetcd *client)
@@ -87,10 +73,10 @@ static void destroy(zetcd *client)
     transport_free(&client->transport);
     const zetcd_options *options = &client->options;
     const char *texts[] = {options->user, options->password, options->token, options->server_keys_file,
-        options->key_file, options->name, client->token, client->endpoints_text, client->urls};
+        options->key_file, options->name, client->token, client->urls};
     for (size_t i = 0; i < sizeof(texts) / sizeof(*texts); i++)
         free((void *)(uintptr_t)texts[i]);
-    free(client->endpoints);
+    route_free(&client->route);
     free(client);
 }
 
@@ -119,6 +105,8 @@ zetcd *zetcd_open(const char *endpoints, const zetcd_options *options, zetcd_err
         fail_argument(error, "key_file needs server_keys_file, without which nothing is encrypted");
     else if (client->options.user == nullptr && client->options.password != nullptr && *client->options.password != 0)
         fail_argument(error, "password needs user");
+    else if ((unsigned)client->options.follow > ZETCD_FOLLOW_OFF)
+        fail_argument(error, "follow must be ZETCD_FOLLOW_DEFAULT, ZETCD_FOLLOW_ON or ZETCD_FOLLOW_OFF");
     else if ((problem = keys_load(&client->transport.keys, &client->options)) != nullptr)
         fail_argument(error, problem);
     else if (own_endpoints(client, endpoints, error) == 0 && transport_init(&client->transport, error))
@@ -201,7 +189,7 @@ static bool has_work(zetcd *client)
         return true;
     if (client->state == IDLE)
         return client->waiting.count > 0 || streams_are_wanted(client);
-    return client->state == READY && client->waiting.count > 0 && client->in_flight.count < client->in_flight_max;
+    return calls_are_due(client);
 }
 
 void zetcd_step(zetcd *client)
@@ -235,7 +223,7 @@ void zetcd_step(zetcd *client)
     }
     int64_t due = earliest(client->timer_at, earliest(client->deadline_at, client->retry_at));
     due = earliest(earliest(due, clean_at), earliest(client->progress_at, client->transport.probe_at));
-    due = earliest(due, search_due(client));
+    due = earliest(due, earliest(search_due(client), listing_due(client)));
     transport_arm(&client->transport, has_more ? client->now : due, client->now);
 }
 

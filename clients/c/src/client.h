@@ -2,7 +2,8 @@
  * Client internals. A client is single-threaded, and manages one session and the work queued for that session.
  *
  *   transport   sockets, the file descriptor with its timer; with keys, loss and probe
- *   session     HELLO to the end of a connection, log-in, which member is next
+ *   session     HELLO to the end of a connection, log-in
+ *   route       which member is next; listing asks for the members, and advertised selects their URLs
  *   search      finds a member that has a leader
  *   calls       requests, from the moment they are made until they have their answer
  *   fence       keeps a write whose outcome is unknown from happening later
@@ -18,6 +19,7 @@
 #define CLIENT_H
 
 #include "messages.h"
+#include "route.h"
 #include "transport.h"
 
 enum {
@@ -140,14 +142,15 @@ struct zetcd_watch {
     zetcd_watch *next_woken;
 };
 
-typedef struct endpoint {
-    char *url;
-    /** True if this endpoint has rejected the client with a non-retryable error. */
-    bool is_refused;
-    /** The earliest time to reconnect to this endpoint, as requested by the member. */
-    int64_t not_before;
-    key_trial trial;
-} endpoint;
+typedef struct listing {
+    /** When to ask for the member list, and when the client last did. */
+    int64_t ask_at;
+    int64_t asked_at;
+    /** The id of the unanswered request or of its login, or 0. */
+    uint64_t id;
+    bool is_login;
+    int logins;
+} listing;
 
 typedef struct fence_secret {
     char data[FENCE_SECRET_BYTES_MAX];
@@ -174,8 +177,10 @@ typedef struct search {
     transport transport;
     /** The session's connection, for which the search runs. */
     uint64_t connection;
+    /** See route_next_other. */
+    size_t step;
     /** The endpoint that is being greeted, and the time at which to give up on it. */
-    size_t position;
+    size_t slot;
     int64_t deadline;
 } search;
 
@@ -189,9 +194,8 @@ struct zetcd {
     void *log_context;
     /** The endpoint list exactly as it was passed to zetcd_open. */
     char *urls;
-    char *endpoints_text;
-    endpoint *endpoints;
-    size_t endpoints_count;
+    route route;
+    listing listing;
     transport transport;
     search search;
     int64_t now;
@@ -201,11 +205,13 @@ struct zetcd {
     session_state state;
     /** Incremented for each new connection. */
     uint64_t connection;
-    size_t position;
-    int failures;
-    /** The reason why the most recent connection failed or was closed. */
+    /** Whether HELLO has left out the token, because the member has yet to show that it belongs to the cluster. */
+    bool withholds_token;
+    /** The reason why the most recent connection failed or was closed, not counting attempts at a spare. */
     zetcd_error last_error;
     enum zetcd_connect_failure connect_failure;
+    /** The last non-retryable error with which a preferred endpoint has rejected the client. */
+    zetcd_error refusal;
     /** Whether any member has ever accepted this client. */
     bool was_welcomed;
     fence fence;
@@ -282,7 +288,7 @@ void session_broken(zetcd *client, loss cause);
  */
 void session_move_on(zetcd *client, const zetcd_error *error);
 /** Move to an endpoint that has a leader, unless doing so would leave a write with an unknown outcome. */
-void session_move_to(zetcd *client, size_t position);
+void session_move_to(zetcd *client, size_t slot);
 void session_timer(zetcd *client);
 /** Detect whether this process has been inactive long enough for the session to time out. */
 void session_wake(zetcd *client);
@@ -293,18 +299,39 @@ bool login_mends(const zetcd *client, const zetcd_error *error, int attempts);
  * allocation fails.
  */
 bool login_adopt(zetcd *client, const buffer *request, const zetcd_authenticate_response *response);
+/** Send the user name and password, and return the request's id. */
+uint64_t login_send(zetcd *client);
+void login_keep_token(zetcd *client, zetcd_bytes token);
 /** Log in again after a request was rejected, unless the client has already done so since sending that request. */
 void login_after(zetcd *client, uint64_t id);
 /** Return an exponential backoff delay that doubles with each attempt. Half of the delay is random jitter. */
 int64_t random_pause(zetcd *client, int64_t first, int64_t longest, int attempts);
 bool send_message(zetcd *client, int frame, uint64_t id, const message_type *type, const void *message);
+/** Send a request that is not a call, and return its id. */
+uint64_t send_request(zetcd *client, const message_type *type, const void *request);
+uint64_t frame_id(const uint8_t *frame);
 /** Send HELLO. token may be NULL. */
 void send_hello(const zetcd *client, transport *link, const char *token);
 bool has_feature(const zetcd_welcome *welcome, const char *name);
 
+/* listing.c */
+/** Return when to ask for the member list, or FAR while the session cannot send a request. */
+int64_t listing_due(const zetcd *client);
+void listing_ask_if_due(zetcd *client);
+bool listing_awaits(const zetcd *client, uint64_t id);
+bool listing_is_logging_in(const zetcd *client);
+void listing_answered(zetcd *client, const uint8_t *body, size_t size);
+void listing_refused(zetcd *client, const zetcd_error *error);
+/**
+ * Take an unread list from a connection that is about to be dropped. A client that makes one call in each session, as a
+ * lease's does, might otherwise never read one.
+ */
+void listing_salvage(zetcd *client);
+
 /* search.c */
 /** Start a search, unless one is running. */
 void search_begin(zetcd *client);
+void search_end(zetcd *client);
 void search_step(zetcd *client);
 /** Return the time at which to call search_step again. */
 int64_t search_due(const zetcd *client);
@@ -313,7 +340,11 @@ int64_t search_due(const zetcd *client);
 void list_append(call_list *list, call *each);
 void list_prepend(call_list *list, call *each);
 void list_remove(call *each);
+bool calls_can_send(const zetcd *client);
+/** Return whether calls_send would send a call. */
+bool calls_are_due(const zetcd *client);
 void calls_send(zetcd *client);
+bool calls_have_unanswered_login(const zetcd *client);
 bool calls_have_unanswered_write(const zetcd *client);
 /**
  * Fail over from a learner to the next member. `refused` is NULL if the rejected request was a watch or a login,

@@ -4,21 +4,21 @@
 /* Probe timeout, in milliseconds. */
 enum { PROBE_TIME = 1000 };
 
-static const loss NO_LOSS = {nullptr, ZETCD_CONNECT_FAILURE_NONE};
+static const loss NO_LOSS = {};
 
 static loss lost(const char *reason)
 {
-    return (loss){reason, ZETCD_CONNECT_FAILURE_NONE};
+    return (loss){.reason = reason};
 }
 
 static loss wrong_port(const char *reason)
 {
-    return (loss){reason, ZETCD_CONNECT_FAILURE_WRONG_PORT};
+    return (loss){.reason = reason, .failure = ZETCD_CONNECT_FAILURE_WRONG_PORT};
 }
 
 static loss keys_refused(const char *reason)
 {
-    return (loss){reason, ZETCD_CONNECT_FAILURE_KEYS_REFUSED};
+    return (loss){.reason = reason, .failure = ZETCD_CONNECT_FAILURE_KEYS_REFUSED};
 }
 
 /** Return the next socket monitor event, or 0 if there is none. */
@@ -68,9 +68,11 @@ static loss explain(transport *link, probe_result found)
         return lost("closed without a greeting: the member stops, or this is the etcd API over TLS");
     if (!link->is_rejected)
         return NO_LOSS;
+    loss cause = lost("the handshake failed: the member stops, or has another key");
     if (has_keys && keys_rejected(&link->keys, link->trial))
-        return keys_refused("the member has none of the server keys (server_keys_file)");
-    return lost("the handshake failed: the member stops, or has another key");
+        cause = keys_refused("the member has none of the server keys (server_keys_file)");
+    cause.has_other_keys = has_keys && link->trial->failures % link->keys.servers_count != 0;
+    return cause;
 }
 
 static loss follow_probe(transport *link, int64_t now)

@@ -4,25 +4,29 @@
  */
 #include "client.h"
 
-static void end(search *self)
+void search_end(zetcd *client)
 {
-    transport_shut(&self->transport, 0);
-    self->is_running = false;
+    transport_shut(&client->search.transport, 0);
+    client->search.is_running = false;
+}
+
+static void greet(zetcd *client)
+{
+    search *self = &client->search;
+    endpoint *member = &client->route.slots[self->slot];
+    self->deadline = add(client->now, client->options.connect_timeout_ms);
+    transport_open(&self->transport, member->url, &member->trial, &client->options);
+    send_hello(client, &self->transport, nullptr);
 }
 
 /** Greet the next endpoint, or end the search if all have been tried. */
 static void greet_next(zetcd *client)
 {
     search *self = &client->search;
-    self->position = (self->position + 1) % client->endpoints_count;
-    if (self->position == client->position) {
-        end(self);
-        return;
-    }
-    endpoint *member = &client->endpoints[self->position];
-    self->deadline = add(client->now, client->options.connect_timeout_ms);
-    transport_open(&self->transport, member->url, &member->trial, &client->options);
-    send_hello(client, &self->transport, nullptr);
+    if (route_next_other(&client->route, &self->step, &self->slot))
+        greet(client);
+    else
+        search_end(client);
 }
 
 void search_begin(zetcd *client)
@@ -32,7 +36,7 @@ void search_begin(zetcd *client)
         return;
     self->is_running = true;
     self->connection = client->connection;
-    self->position = client->position;
+    self->step = 0;
     self->transport.context = client->transport.context;
     self->transport.poll_fd = client->transport.poll_fd;
     /* If the key files have become unreadable, the session's keys stay in use. */
@@ -41,33 +45,36 @@ void search_begin(zetcd *client)
     greet_next(client);
 }
 
-/** Return whether a frame is the WELCOME of a member that has a leader. */
-static bool is_better(const uint8_t *frame, size_t size)
+/** Return whether a frame is the WELCOME of a member of the cluster that has a leader. */
+static bool is_better(const zetcd *client, const uint8_t *frame, size_t size)
 {
     void *welcome = nullptr;
     if (!has_header(frame, size) || frame[2] != FRAME_WELCOME ||
         decode_message(&type_welcome, frame + HEADER_BYTES, size - HEADER_BYTES, &welcome) != CODEC_OK)
         return false;
-    bool has_leader = !has_feature(welcome, "leaderless");
+    bool is_good = !has_feature(welcome, "leaderless") &&
+                   route_trusts(&client->route, client->search.slot, ((const zetcd_welcome *)welcome)->cluster_id);
     zetcd_free(welcome);
-    return has_leader;
+    return is_good;
 }
 
 void search_step(zetcd *client)
 {
     search *self = &client->search;
     if (self->is_running && self->connection != client->connection)
-        end(self);
+        search_end(client);
     while (self->is_running) {
         loss cause = transport_loss(&self->transport, client->now);
         zmq_msg_t frame;
         zmq_msg_init(&frame);
         int result = transport_receive(&self->transport, &frame);
-        bool is_found = result > 0 && is_better(zmq_msg_data(&frame), zmq_msg_size(&frame));
+        bool is_found = result > 0 && is_better(client, zmq_msg_data(&frame), zmq_msg_size(&frame));
         zmq_msg_close(&frame);
         if (is_found) {
-            end(self);
-            session_move_to(client, self->position);
+            search_end(client);
+            session_move_to(client, self->slot);
+        } else if (cause.has_other_keys && self->slot >= client->route.own_count) {
+            greet(client);
         } else if (result != 0 || cause.reason != nullptr || client->now >= self->deadline) {
             greet_next(client);
         } else {

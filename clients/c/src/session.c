@@ -5,6 +5,8 @@
  *     ^                  ^  │ failed                            │ lost, silent, GOAWAY, gap, refused
  *     └─nothing wanted── PAUSED <──────────────────────────────┘  (no pause if a member is still untried)
  */
+#include <inttypes.h>
+#include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
 
@@ -47,6 +49,17 @@ bool send_message(zetcd *client, int frame, uint64_t id, const message_type *typ
     return send_on(&client->transport, frame, id, type, message);
 }
 
+uint64_t send_request(zetcd *client, const message_type *type, const void *request)
+{
+    uint64_t id = ++client->last_id;
+    uint32_t deadline = (uint32_t)earliest(client->timeout_ms, UINT32_MAX);
+    buffer body = {};
+    if (encode_message(&body, type, request) == CODEC_OK)
+        transport_send(&client->transport, FRAME_REQ, id, deadline, body.data, body.size);
+    free(body.data);
+    return id;
+}
+
 void send_hello(const zetcd *client, transport *link, const char *token)
 {
     static const int64_t minors[] = {0};
@@ -58,24 +71,7 @@ void send_hello(const zetcd *client, transport *link, const char *token)
 
 static const char *url_of(const zetcd *client)
 {
-    return client->endpoints[client->position].url;
-}
-
-/** Select the next member to connect to. Return 0 if it can be contacted now, or otherwise the time to wait. */
-static int64_t choose_endpoint(zetcd *client)
-{
-    int64_t earliest = FAR;
-    size_t first = client->position;
-    for (size_t i = 0; i < client->endpoints_count; i++) {
-        size_t each = (first + i) % client->endpoints_count;
-        if (client->endpoints[each].not_before < earliest) {
-            earliest = client->endpoints[each].not_before;
-            client->position = each;
-        }
-        if (earliest <= client->now)
-            return 0;
-    }
-    return earliest - client->now;
+    return route_current(&client->route)->url;
 }
 
 static void pause_for(zetcd *client, int64_t pause)
@@ -86,7 +82,7 @@ static void pause_for(zetcd *client, int64_t pause)
 
 void session_connect(zetcd *client)
 {
-    int64_t pause = choose_endpoint(client);
+    int64_t pause = route_pick(&client->route, client->now);
     if (pause > 0) {
         pause_for(client, pause);
         return;
@@ -95,40 +91,59 @@ void session_connect(zetcd *client)
     client->state = CONNECTING;
     client->received_at = client->now;
     client->timer_at = add(client->now, client->options.connect_timeout_ms);
-    endpoint *member = &client->endpoints[client->position];
+    endpoint *member = route_current(&client->route);
     const char *problem = keys_load(&client->transport.keys, &client->options);
     if (problem != nullptr)
         log_event(client, ZETCD_LOG_WARNING, "key file unreadable: error=%s", problem);
     transport_open(&client->transport, member->url, &member->trial, &client->options);
-    send_hello(client, &client->transport, client->token);
+    client->withholds_token = !route_is_at_own(&client->route) && client->token != nullptr;
+    send_hello(client, &client->transport, client->withholds_token ? nullptr : client->token);
 }
 
-void session_end(zetcd *client, const zetcd_error *error, int64_t pause, bool moves)
+/** Connect again after the backoff for the given number of failed rounds, if there is pending work. */
+static void reconnect(zetcd *client, int rounds, int64_t pause)
 {
-    log_event(client, ZETCD_LOG_WARNING, "%s: endpoint=%s error=%s",
-        client->state == CONNECTING ? "connection failed" : "session ended", url_of(client), error->text);
-    client->last_error = *error;
-    client->connect_failure = ZETCD_CONNECT_FAILURE_NONE;
-    client->connection++;
-    client->failures++;
-    transport_shut(&client->transport, 0);
-    if (moves)
-        client->position = (client->position + 1) % client->endpoints_count;
-    calls_session_ended(client, error);
-    streams_session_ended(client);
     bool has_calls = client->waiting.count > 0 || client->paused.count > 0 || client->fence.pending_id != 0;
     if (!has_calls && !streams_are_wanted(client)) {
         client->state = IDLE;
         client->timer_at = FAR;
         return;
     }
-    int rounds = client->failures / (int)client->endpoints_count;
     if (rounds > 0) {
         int64_t backoff = random_pause(client, RECONNECT_PAUSE, RECONNECT_PAUSE_MAX, rounds - 1);
         pause = pause > backoff ? pause : backoff;
     }
     /* Leave the reconnect to zetcd_step, which will run the session timer again shortly. */
     pause_for(client, pause);
+}
+
+static void end(zetcd *client, const zetcd_error *error, enum zetcd_connect_failure cause, int64_t pause, bool moves)
+{
+    log_event(client, ZETCD_LOG_WARNING, "%s: endpoint=%s error=%s",
+        client->state == CONNECTING ? "connection failed" : "session ended", url_of(client), error->text);
+    if (client->state != CONNECTING || !route_is_at_spare(&client->route)) {
+        client->last_error = *error;
+        client->connect_failure = cause;
+    }
+    bool is_refused = route_is_refused(&client->route);
+    int rounds = route_failed(&client->route, moves);
+    client->connection++;
+    client->listing = (listing){.ask_at = FAR};
+    transport_shut(&client->transport, 0);
+    calls_session_ended(client, error);
+    streams_session_ended(client);
+    reconnect(client, rounds, pause);
+    if (!is_refused)
+        return;
+    route_forget_refusals(&client->route);
+    fence_withdraw(client);
+    calls_fail_all(client, &client->refusal);
+    streams_fail_all(client, &client->refusal);
+}
+
+void session_end(zetcd *client, const zetcd_error *error, int64_t pause, bool moves)
+{
+    end(client, error, ZETCD_CONNECT_FAILURE_NONE, pause, moves);
 }
 
 void session_lost(zetcd *client, const char *reason)
@@ -138,32 +153,28 @@ void session_lost(zetcd *client, const char *reason)
     session_end(client, &error, 0, true);
 }
 
-static void session_refused(zetcd *client, const zetcd_error *error, bool is_for_ever)
+static void session_refused(zetcd *client, const zetcd_error *error, enum zetcd_connect_failure cause, bool is_for_ever)
 {
-    if (client->state == CONNECTING && is_for_ever)
-        client->endpoints[client->position].is_refused = true;
-    bool is_any_left = false;
-    for (size_t i = 0; i < client->endpoints_count; i++)
-        is_any_left |= !client->endpoints[i].is_refused;
+    if (client->state == CONNECTING && is_for_ever && !route_is_at_spare(&client->route)) {
+        route_current(&client->route)->is_refused = true;
+        client->refusal = *error;
+    }
     /* If the session merely expired while idle, reconnect to the same member. */
-    session_end(client, error, 0, error->number != ZETCD_ERROR_SESSION_EXPIRED);
-    if (is_any_left)
-        return;
-    for (size_t i = 0; i < client->endpoints_count; i++)
-        client->endpoints[i].is_refused = false;
-    fence_withdraw(client);
-    calls_fail_all(client, error);
-    streams_fail_all(client, error);
+    end(client, error, cause, 0, error->number != ZETCD_ERROR_SESSION_EXPIRED);
 }
 
 void session_broken(zetcd *client, loss cause)
 {
+    /* A spare gets one attempt in several rounds, so trying one key each time could outlast a lease. */
+    if (cause.has_other_keys && !route_is_at_own(&client->route)) {
+        session_connect(client);
+        return;
+    }
     zetcd_error error;
     set_not_connected(&error, url_of(client), cause.reason);
     /* If these options have worked before, the failure may be temporary, for example during a key rotation. */
     error.is_retryable = cause.failure == ZETCD_CONNECT_FAILURE_NONE || client->was_welcomed;
-    session_refused(client, &error, !error.is_retryable);
-    client->connect_failure = cause.failure;
+    session_refused(client, &error, cause.failure, !error.is_retryable);
 }
 
 enum zetcd_connect_failure zetcd_last_connect_failure(const zetcd *client)
@@ -173,22 +184,21 @@ enum zetcd_connect_failure zetcd_last_connect_failure(const zetcd *client)
 
 void session_move_on(zetcd *client, const zetcd_error *error)
 {
-    if (client->endpoints_count < 2 || client->state != READY || client->now < client->ready_at + MOVE_INTERVAL)
+    if (!route_has_others(&client->route) || client->state != READY || client->now < client->ready_at + MOVE_INTERVAL)
         return;
     if (!calls_have_unanswered_write(client))
         session_end(client, error, 0, true);
 }
 
-void session_move_to(zetcd *client, size_t position)
+void session_move_to(zetcd *client, size_t slot)
 {
     if (calls_have_unanswered_write(client))
         return;
     zetcd_error error;
     set_not_connected(&error, url_of(client), "it has no leader");
-    client->failures = 0;
+    route_works(&client->route);
     session_end(client, &error, 0, false);
-    client->position = position;
-    client->endpoints[position].not_before = 0;
+    route_choose(&client->route, slot);
 }
 
 /* --- login ---------------------------------------------------------------------------------------------- */
@@ -201,18 +211,18 @@ static void serve(zetcd *client)
     calls_send(client);
 }
 
+uint64_t login_send(zetcd *client)
+{
+    zetcd_authenticate_request request = {zetcd_text(client->options.user),
+        zetcd_text(client->options.password != nullptr ? client->options.password : "")};
+    return send_request(client, &type_authenticate_request, &request);
+}
+
 static void log_in(zetcd *client)
 {
     client->state = LOGGING_IN;
-    client->login_id = ++client->last_id;
+    client->login_id = login_send(client);
     client->timer_at = add(client->now, client->timeout_ms);
-    zetcd_authenticate_request request = {zetcd_text(client->options.user),
-        zetcd_text(client->options.password != nullptr ? client->options.password : "")};
-    buffer body = {};
-    if (encode_message(&body, &type_authenticate_request, &request) == CODEC_OK)
-        transport_send(&client->transport, FRAME_REQ, client->login_id,
-            (uint32_t)earliest(client->timeout_ms, UINT32_MAX), body.data, body.size);
-    free(body.data);
 }
 
 void login_after(zetcd *client, uint64_t id)
@@ -230,7 +240,7 @@ bool login_mends(const zetcd *client, const zetcd_error *error, int attempts)
            (error->number == ZETCD_ERROR_USER_EMPTY && client->token == nullptr);
 }
 
-static void set_token(zetcd *client, zetcd_bytes token)
+void login_keep_token(zetcd *client, zetcd_bytes token)
 {
     free(client->token);
     client->token = token.size > 0 ? strdup(token.data) : nullptr;
@@ -255,7 +265,7 @@ bool login_adopt(zetcd *client, const buffer *request, const zetcd_authenticate_
     bool is_kept = replace_text(&client->options.user, login->name) &&
                    replace_text(&client->options.password, login->password) &&
                    replace_text(&client->options.token, response->token);
-    set_token(client, response->token);
+    login_keep_token(client, response->token);
     zetcd_free(message);
     return is_kept;
 }
@@ -267,7 +277,7 @@ static void on_token(zetcd *client, const uint8_t *body, size_t size)
         session_lost(client, "it answers a log-in with what is no token");
         return;
     }
-    set_token(client, ((zetcd_authenticate_response *)answer)->token);
+    login_keep_token(client, ((zetcd_authenticate_response *)answer)->token);
     zetcd_free(answer);
     client->answers++;
     serve(client);
@@ -275,7 +285,7 @@ static void on_token(zetcd *client, const uint8_t *body, size_t size)
 
 static void login_refused(zetcd *client, const zetcd_error *error, int64_t retry)
 {
-    set_token(client, (zetcd_bytes){"", 0});
+    login_keep_token(client, (zetcd_bytes){"", 0});
     if (error->number == ZETCD_ERROR_AUTH_NOT_ENABLED || error->number == ZETCD_ERROR_UNKNOWN_MESSAGE ||
         error->number == ZETCD_ERROR_NOT_IMPLEMENTED_YET) {
         serve(client);
@@ -303,10 +313,29 @@ bool has_feature(const zetcd_welcome *welcome, const char *name)
     return false;
 }
 
+static void leave_stranger(zetcd *client, uint64_t cluster_id)
+{
+    char reason[80];
+    snprintf(reason, sizeof(reason), "it belongs to cluster %" PRIx64 ", not %" PRIx64, cluster_id,
+        client->route.cluster_id);
+    session_lost(client, reason);
+}
+
 static void on_welcome(zetcd *client, const zetcd_welcome *welcome)
 {
     if (client->state != CONNECTING)
         return;
+    if (!route_trusts(&client->route, client->route.current, welcome->cluster_id)) {
+        leave_stranger(client, welcome->cluster_id);
+        return;
+    }
+    if (client->withholds_token) {
+        client->withholds_token = false;
+        client->timer_at = add(client->now, client->options.connect_timeout_ms);
+        send_hello(client, &client->transport, client->token);
+        return;
+    }
+    client->listing.ask_at = route_welcomed(&client->route, welcome->cluster_id, client->now);
     client->request_bytes_max = at_least(welcome->request_bytes_max, 1);
     log_event(client, ZETCD_LOG_INFO, "session opened: endpoint=%s", url_of(client));
     client->was_welcomed = true;
@@ -320,8 +349,6 @@ static void on_welcome(zetcd *client, const zetcd_welcome *welcome)
     client->dead_after = dead > 0 && dead < 86400000 ? dead : 3 * client->ping_interval;
     client->ready_at = client->now;
     client->unavailable_count = 0;
-    for (size_t i = 0; i < client->endpoints_count; i++)
-        client->endpoints[i].is_refused = false;
     if (client->options.user != nullptr && client->token == nullptr)
         log_in(client);
     else
@@ -333,7 +360,9 @@ static void on_error(zetcd *client, uint64_t id, const zetcd_error_body *body)
     zetcd_error error;
     int64_t retry = read_error(body, &error);
     named *found = id_find(client, id);
-    if (id != 0 && error.number == ZETCD_ERROR_NOT_SUPPORTED_FOR_LEARNER && client->endpoints_count > 1)
+    if (listing_awaits(client, id))
+        listing_refused(client, &error);
+    else if (id != 0 && error.number == ZETCD_ERROR_NOT_SUPPORTED_FOR_LEARNER && route_has_others(&client->route))
         calls_leave_learner(client, found != nullptr && !found->is_watch ? (call *)found : nullptr, &error);
     else if (found != nullptr && found->is_watch)
         stream_refused(client, (zetcd_watch *)found, &error);
@@ -342,7 +371,7 @@ static void on_error(zetcd *client, uint64_t id, const zetcd_error_body *body)
     else if (client->state == LOGGING_IN && id == client->login_id)
         login_refused(client, &error, retry);
     else if (id == 0)
-        session_refused(client, &error, retry == RETRY_NEVER);
+        session_refused(client, &error, ZETCD_CONNECT_FAILURE_NONE, retry == RETRY_NEVER);
 }
 
 static void on_goaway(zetcd *client, const zetcd_go_away *goaway)
@@ -351,7 +380,7 @@ static void on_goaway(zetcd *client, const zetcd_go_away *goaway)
     set_not_connected(&error, url_of(client), goaway->reason.data);
     int64_t wait = goaway->reconnect_after_ms < AWAY_MAX ? goaway->reconnect_after_ms : AWAY_MAX;
     if (wait > 0)
-        client->endpoints[client->position].not_before = client->now + wait + random_pause(client, wait, wait, 0);
+        route_current(&client->route)->not_before = client->now + wait + random_pause(client, wait, wait, 0);
     calls_take_back(client, goaway->first_unread_id, &error);
     /* Add jitter so that the clients of a stopping member do not all reconnect to the next member at once. */
     session_end(client, &error, random_pause(client, GOAWAY_SPREAD, GOAWAY_SPREAD, 0), true);
@@ -379,6 +408,10 @@ static void on_session_frame(zetcd *client, int kind, uint64_t id, const uint8_t
 
 static void on_answer(zetcd *client, int kind, uint64_t id, const uint8_t *body, size_t size)
 {
+    if (kind == FRAME_RES && listing_awaits(client, id)) {
+        listing_answered(client, body, size);
+        return;
+    }
     named *found = id_find(client, id);
     client->answers++;
     if (kind == FRAME_WATCH && found != nullptr && found->is_watch)
@@ -390,6 +423,14 @@ static void on_answer(zetcd *client, int kind, uint64_t id, const uint8_t *body,
     /* Otherwise, the call or watch has already been canceled or closed, so the frame is ignored. */
 }
 
+uint64_t frame_id(const uint8_t *frame)
+{
+    uint64_t id = 0;
+    for (int i = 4; i < 12; i++)
+        id = id << 8 | frame[i];
+    return id;
+}
+
 void session_frame(zetcd *client, const uint8_t *frame, size_t size)
 {
     client->received_at = client->now;
@@ -397,9 +438,7 @@ void session_frame(zetcd *client, const uint8_t *frame, size_t size)
         session_lost(client, "it sent a frame that is none of this protocol");
         return;
     }
-    uint64_t id = 0;
-    for (int i = 4; i < 12; i++)
-        id = id << 8 | frame[i];
+    uint64_t id = frame_id(frame);
     const uint8_t *body = frame + HEADER_BYTES;
     size -= HEADER_BYTES;
     switch (frame[2]) {
@@ -433,10 +472,11 @@ void session_wake(zetcd *client)
     client->turn_at = client->now;
     if (client->state != READY || slept < client->dead_after - client->ping_interval / 2)
         return;
+    listing_salvage(client);
     zetcd_error error;
     set_not_connected(&error, url_of(client), "no answer since the client was last used");
     /* The server is not at fault, so reconnect without backing off. */
-    client->failures = -1;
+    client->route.failures = -1;
     session_end(client, &error, 0, false);
 }
 

@@ -231,7 +231,7 @@ void stream_response(zetcd *client, zetcd_watch *watch, const uint8_t *body, siz
         return;
     }
     zetcd_watch_response *response = message;
-    client->failures = 0;
+    route_works(&client->route);
     if (response->sequence != watch->sequence + 1) {
         zetcd_error error;
         set_not_connected(&error, "a watch response was lost", "");

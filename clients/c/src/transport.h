@@ -15,6 +15,8 @@ typedef struct loss {
     /** NULL if the connection has not been lost. */
     const char *reason;
     enum zetcd_connect_failure failure;
+    /** True if the member has rejected one server key, and others are still untried. */
+    bool has_other_keys;
 } loss;
 
 typedef struct transport {

@@ -6,7 +6,7 @@ foreach(name test_codec fuzz_codec)
   add_test(NAME ${name} COMMAND ${name} ${VECTORS})
 endforeach()
 
-foreach(name test_client test_memory)
+foreach(name test_client test_memory test_route)
   add_executable(${name} ${name}.c gateway.c)
   target_include_directories(${name} PRIVATE ${PROJECT_SOURCE_DIR}/src)
   target_link_libraries(${name} PRIVATE zetcd_objects)

@@ -130,6 +130,8 @@ static void open_client(driver *self, long id, const json *command)
         options.server_keys_file = json_text(command, "server_keys_file");
     if (json_get(command, "key_file") != nullptr)
         options.key_file = json_text(command, "key_file");
+    if (json_get(command, "follow") != nullptr)
+        options.follow = strcmp(json_text(command, "follow"), "true") == 0 ? ZETCD_FOLLOW_ON : ZETCD_FOLLOW_OFF;
     self->client = zetcd_open(urls, &options, &error);
     if (self->client != nullptr)
         printf("{\"id\": %ld, \"ok\": {}}\n", id);
