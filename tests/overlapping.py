@@ -19,6 +19,7 @@ OVERLAPPING = {
     f"{_REAL}/test_disasters.py::test_members_with_new_addresses_keep_every_write[two": (
         "tests/unit/core/membership/test_peer_table.py"
     ),
+    f"{_REAL}/test_slow_calls.py::test_the_verdict_names": "tests/unit/health/verdict/test_slow_calls.py",
     f"{_REAL}/test_backup_retention.py": "tests/compatibility/test_shared_archive.py",
     f"{_CASE}[a_quiet_watch": "tests/unit/runtime/test_listening.py",
     "tests/surroundings/test_shared_link.py": "tests/unit/gateway/watches/test_unread.py",

@@ -17,6 +17,7 @@ ALLOWED = (
     "this system refuses perf_event_open",
     "OpenSSL is built into this Python",
     "this machine has no IPv6",
+    "this system delegates no CPU cgroup",
     "this system delegates no memory cgroup",
     "this system delegates no pids cgroup",
     "these tests run under a policy of their own",

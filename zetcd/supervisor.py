@@ -66,6 +66,7 @@ from zetcd.runtime.processes.service_notify import notify
 from zetcd.runtime.processes.shortage import ShortageWatch
 from zetcd.runtime.processes.spawner import EventKind, Spawner, SpawnerEvent
 from zetcd.runtime.processes.stop_signals import received_signals
+from zetcd.supervision.config_file import ConfigFile
 from zetcd.supervision.control import ControlServer
 from zetcd.supervision.monitoring import Monitoring, SupervisorView
 from zetcd.supervision.node_status import ControlRequest, NodeStatus
@@ -139,6 +140,7 @@ class Supervisor:
         signals: int,
         started_at: float,
         notify_socket: str = "",
+        file: ConfigFile | None = None,
         on_first_leader: Callable[[], object],
     ) -> None:
         """Initialize the supervisor. No actors are started until `run` is called.
@@ -152,6 +154,7 @@ class Supervisor:
             signals: the file descriptor provided by `stop_signals`.
             started_at: when the configuration was read, according to ``clock``.
             notify_socket: the service manager's notification socket, or an empty string if there is none.
+            file: the configuration file, if there is one.
             on_first_leader: called once, when the node first learns of a leader. It must not block.
         """
         now = clock.now()
@@ -186,7 +189,7 @@ class Supervisor:
         self._view: ClusterView | None = None
         self._names = PeerNames(self._send)
         monitoring = Monitoring(
-            config, self._supervisor_view(), self._send, notifies=bool(notify_socket)
+            config, self._supervisor_view(), self._send, notifies=bool(notify_socket), file=file
         )
         self._health = monitoring.health
         self._parts = Parts(self._own_part(), monitoring.as_part(), self._names.as_part())

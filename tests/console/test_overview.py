@@ -14,11 +14,13 @@ from tests.datadriven.health_scenarios import SCENARIOS, handle
 from tests.datadriven.health_text import NOW, described, view_of
 from tests.datadriven.runner import run
 from zetcd.health import assess
-from zetcd.health.overview import ArchiveStatus, MemberDetails, Overview, ProcessInfo
+from zetcd.health.overview import ArchiveStatus, CallLatency, MemberDetails, Overview, ProcessInfo
 from zetcd.health.verdict import Standby
 from zetcd.health.verdict.text import verdict_text
 
 pytestmark = pytest.mark.timeout(600)
+
+UNKNOWN = "\N{EN DASH}"
 
 
 def golden_verdicts():
@@ -111,10 +113,14 @@ def test_the_slow_process_and_the_archive_are_shown_and_names_stay_text(page, no
         fsync_ms=None,
         processes=(ProcessInfo("apply-0", "ready", problem="apply-0 is slow."),),
         archive=ArchiveStatus(3, NOW, 2, "proof FAILED", True, ("prune",)),
+        latency=CallLatency(write_median_ms=2, write_p99_ms=300, disk_ms=1.5, core_ms=0),
     )
     verdict = assess(view_of(described("<u>a\\u202e leader")), NOW)
     open_with(page, node, [Overview(time=NOW, verdict=verdict, details=(details,))])
     expect(page.locator(".problem")).to_have_text("<u>a\\u{202e}: apply-0 is slow.")
+    expect(page.get_by_role("table", name="Calls").locator("td")).to_have_text(
+        ["<u>a\\u{202e}", UNKNOWN, "2 ms / 300 ms", "1.5 ms", UNKNOWN, "0 ms", UNKNOWN]
+    )
     expect(page.locator("section:has(> h2:text-is('Archive')) dd")).to_contain_text(
         ["<u>a", "3 s", "20", "2", "proof FAILED", "prune"]
     )

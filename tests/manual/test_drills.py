@@ -29,6 +29,7 @@ BOOT = (
 )
 #: The findings that a busy test machine causes, with or without a drill.
 BUSY = {"disk-slow", "writes-slow", "member-slow", "round-trip-long", "elections", "store-on-disk"}
+BUSY |= {"calls-slow", "calls-slow-cores", "calls-slow-disk", "calls-slow-network"}
 
 
 @pytest.fixture(scope="module")

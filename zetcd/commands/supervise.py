@@ -30,7 +30,7 @@ from zetcd.actors.gateway.tokens import tokens_of
 from zetcd.actors.run import MODULES, run_actor
 from zetcd.commands.lean_start import collector_paused, preload_cryptography
 from zetcd.config import Config
-from zetcd.config.loading import contains_log, fallback_runtime_dir
+from zetcd.config.loading import contains_log, fallback_runtime_dir, parse_toml
 from zetcd.config.native_urls import all_urls
 from zetcd.config.warnings import config_warnings
 from zetcd.errors import ExitCode, Problem, ZetcdError, cause_of, exit_code_of, require_asserts
@@ -68,6 +68,7 @@ from zetcd.runtime.processes.process import (
 from zetcd.runtime.processes.spawner import Spawner, SpawnerDied
 from zetcd.runtime.processes.stop_signals import received_signals, stop_signals
 from zetcd.runtime.tls.certificates import with_certificates
+from zetcd.supervision.config_file import ConfigFile
 from zetcd.supervision.identity import resolve_identity
 from zetcd.supervisor import Supervisor, actor_addresses
 from zetcd.telemetry import etcd_lines
@@ -77,8 +78,8 @@ lazy from zetcd.offline.put_back import return_to_copy
 #: The number of file descriptors that an actor needs on top of its client connections, including a safety margin.
 _DESCRIPTORS_SPARE: Final = 200
 #: The supervisor's background jobs read the start's progress and the archive's summary, remember the archive and the
-#: authorities, reserve incarnations, repair files and survey them.
-_THREADS: Final = 7
+#: authorities, reserve incarnations, repair files, survey them and check the configuration file.
+_THREADS: Final = 8
 #: How often a starting member checks whether offline commands have released its data directory.
 _READERS_PAUSE_SECONDS: Final = 0.1
 
@@ -113,6 +114,7 @@ class _Launch(NamedTuple):
     began: float
     notify_socket: str
     file: Path | None
+    watched: ConfigFile | None
 
 
 #: The program that runs the standard zetcd actors.
@@ -145,6 +147,7 @@ def run_node(  # noqa: PLR0913 - all but the first are optional
     warnings: Sequence[Problem] = (),
     configured_at: float = 0.0,
     file: Path | None = None,
+    etcd_file: ConfigFile | None = None,
 ) -> NodeExit:
     """Run a node until it stops. Return its exit code and the signal that stopped it, if any.
 
@@ -157,9 +160,11 @@ def run_node(  # noqa: PLR0913 - all but the first are optional
         warnings: additional warnings to log along with the configuration warnings.
         configured_at: the uptime's start on the monotonic clock, just before ``config`` was read. 0 means now.
         file: the TOML file that ``config`` was read from, if any.
+        etcd_file: the file in etcd's format that it was read from instead.
     """
     require_asserts()
-    launch = _Launch(configured_at or time.monotonic(), notify_socket, file)
+    watched = etcd_file if file is None else ConfigFile(file, parse_toml)
+    launch = _Launch(configured_at or time.monotonic(), notify_socket, file, watched)
     try:
         telemetry.configure(config, actor="supervisor-0")
         log = telemetry.get_logger()
@@ -364,6 +369,7 @@ def _run(
             signals=signals,
             started_at=launch.began,
             notify_socket=launch.notify_socket,
+            file=launch.watched,
             on_first_leader=lambda: in_background(lambda: _note_service(config, launch.file)),
         )
         ending = NodeExit(supervisor.run(), supervisor.stop_signal)

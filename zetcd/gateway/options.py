@@ -13,6 +13,7 @@ from zetcd.config.sections import GatewayConfig
 from zetcd.core.auth.tokens import Tokens
 from zetcd.gateway.audit.audit import Audit
 from zetcd.gateway.auth.failure_log import FailureLog
+from zetcd.gateway.timing import CallTimes
 from zetcd.messages.kv import KeyValue
 from zetcd.messages.node import ActorRole, Origin
 
@@ -61,6 +62,8 @@ class GatewayOptions:
     audit: Audit | None = None
     #: Logs authentication failures. Every failed request is passed to it.
     failures: FailureLog = field(default_factory=FailureLog)
+    #: Records how long calls take.
+    call_times: CallTimes = field(default_factory=CallTimes)
     #: Minimum length of a new password, in characters. See `password-length-min`.
     password_length_min: int = 1
     #: Records unexpected exceptions from individual connections and calls.

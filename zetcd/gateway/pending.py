@@ -8,6 +8,7 @@ from typing import Final, Protocol
 import msgspec
 
 from zetcd.errors import RetryClass, ZetcdError
+from zetcd.gateway.timing import Timing
 from zetcd.messages.auth import Caller
 from zetcd.messages.base import Message
 from zetcd.messages.kv import RangeResponse
@@ -80,6 +81,7 @@ class Pending:
         "request",
         "request_id",
         "started",
+        "timing",
         "write_id_start",
     )
 
@@ -130,6 +132,8 @@ class Pending:
         self.parts_bytes = 0
         #: The leader's response, if data from the local store still has to be added to it.
         self.leader_response: Message | None = None
+        #: None unless the request is among the few that are timed. A request that waits on purpose loses its timing.
+        self.timing: Timing | None = None
 
 
 class EncodedRangeRecipient:

@@ -112,7 +112,8 @@ class RequestPipeline:
         countdown = traffic.changes if type(pending.request) in CHANGES else traffic.others
         countdown.left -= pending.body_bytes + CALL_BYTES
         if countdown.left < 0:
-            traffic.sample_call(pending, countdown)
+            weight = traffic.sample_call(pending, countdown)
+            pending.timing = self._options.call_times.timing_of(pending.request, weight)
         if pending.body_bytes > self._options.request_bytes_max:
             checks.check_size(pending.body_bytes, self._options.request_bytes_max)
         if not self.gate.is_clear:
@@ -155,6 +156,7 @@ class RequestPipeline:
             self.audit.check_backlog(pending.request)
         if self.limits.is_active and not self.limits.charge_request(pending):
             # The request will be rejected after a short delay.
+            pending.timing = None
             return
         if self.identity.is_enabled and self.authorizer.needs_authorization(pending.request):
             self.auth_interceptor.check_permission(pending)
@@ -174,6 +176,7 @@ class RequestPipeline:
         if cast(RangeRequest, pending.request).serializable:
             self._queues.reads.add_probe(pending)
         else:
+            pending.timing = self._options.call_times.timing_of(pending.request, 1.0)
             self._queues.rounds.add(pending)
         self._timeouts.record(pending)
 
@@ -353,6 +356,8 @@ class RequestPipeline:
             sample("zetcd_contained_errors_total", self.defects.count),
             sample("zetcd_limits_refused_total", self.limits.refused_count),
             sample("zetcd_gateway_batches_total", proposals.batches_count),
+            sample("zetcd_gateway_queue_seconds_total", proposals.queued_seconds),
+            *self._options.call_times.metrics(),
             sample("zetcd_gateway_read_rounds_total", rounds.rounds_count),
             sample("zetcd_gateway_repeated_writes_total", proposals.repeated_count),
         )

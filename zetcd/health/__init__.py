@@ -14,10 +14,10 @@ Invariants
 
 Structure
     `verdict` assesses the cluster, and `quota` adds findings about a store that is filling up. `overview` records the
-    last hour of activity for the console, and `top` shows which clients are generating load. Four modules are also used
-    outside the verdict: `serving` decides whether a member may serve a request, `aside` decides when a lagging member
-    redirects its clients, `replacement` plans the replacement of a member, and `survivor` selects the member to recover
-    a cluster from.
+    last hour of activity for the console, `latency` measures where calls wait, and `top` shows which clients are
+    generating load. Four modules are also used outside the verdict: `serving` decides whether a member may serve a
+    request, `aside` decides when a lagging member redirects its clients, `replacement` plans the replacement of a
+    member, and `survivor` selects the member to recover a cluster from.
 
 Worked example
     >>> from zetcd.messages.cluster import Member

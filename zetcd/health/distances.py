@@ -73,7 +73,7 @@ class PeerTimings:
         return tuple(
             Distance(
                 member,
-                min(each.round_trips) if len(each.round_trips) == _SAMPLES else 0,
+                max(1, min(each.round_trips)) if len(each.round_trips) == _SAMPLES else 0,
                 each.clock_ahead_ms,
             )
             for member, each in sorted(self._members.items())

@@ -141,6 +141,68 @@ class StoreSpace(Message, frozen=True):
     shortages: tuple[str, ...] = ()
 
 
+class SlowCalls(Message, frozen=True):
+    """How slow a member's calls have been in its latest periods of ten seconds (`zetcd.health.latency`)."""
+
+    #: The number of slow periods in a row, not counting those without calls.
+    periods: int
+    #: The number of slow calls in them.
+    count: int
+    #: The typical duration of each kind of call, or 0 if that kind is not slow.
+    read_ms: int = 0
+    write_ms: int = 0
+    large_read_ms: int = 0
+
+
+class Load(Message, frozen=True):
+    """What a member's processes have recently done and waited for."""
+
+    #: The typical duration of a sync.
+    disk_ms: float = 0.0
+    #: For how long a write's turns in the processes wait for a core.
+    core_ms: float = 0.0
+    #: The typical lateness of Raft's timer.
+    late_ms: float = 0.0
+    #: The seconds per second for which the processes that serve a call ran, waited for a core, or were throttled.
+    running: float = 0.0
+    waiting: float = 0.0
+    throttled: float = 0.0
+    #: The mean number of calls in progress.
+    open_reads: float = 0.0
+    open_large_reads: float = 0.0
+    open_writes: float = 0.0
+    #: Rates per second.
+    reads: float = 0.0
+    large_reads: float = 0.0
+    writes: float = 0.0
+    logged_bytes: float = 0.0
+
+
+class LinkWaits(Message, frozen=True):
+    """The round trips to a peer."""
+
+    id: NodeID
+    #: The shortest since the member started, and the shortest within a few recent seconds.
+    best_ms: int = 0
+    floor_ms: int = 0
+    typical_ms: float = 0.0
+
+
+class Waits(Message, frozen=True):
+    """A member's measurements that can explain slow calls."""
+
+    load: Load = Load()
+    links: tuple[LinkWaits, ...] = ()
+
+
+class Setting(Message, frozen=True):
+    """A setting on which all members should agree. It is never a secret or a path."""
+
+    name: str
+    value: str
+    default: str
+
+
 class NodeCondition(Message, frozen=True, tag=253):
     """supervisor → raft, on each change: summarizes the node's status as reported by the other actors."""
 
@@ -201,6 +263,13 @@ class NodeCondition(Message, frozen=True, tag=253):
     damaged_revocation_lists: tuple[str, ...] = ()
     #: For about how long some key stays hidden after a recovery, or 0 if none is.
     hidden_seconds: int = 0
+    slow_calls: SlowCalls | None = None
+    #: It is included only while some member reports slow calls.
+    waits: Waits | None = None
+    #: The cluster-wide settings that differ from their defaults, or None if they are unknown.
+    settings: tuple[Setting, ...] | None = None
+    #: Whether the configuration file has changed since the member started.
+    has_changed_file: bool = False
 
 
 class DowngradeProgress(Message, frozen=True, tag=199):

@@ -11,6 +11,7 @@ from msgspec.structs import replace
 
 from zetcd.config import Config
 from zetcd.config.auto_compaction import parse_retention
+from zetcd.config.shared import cluster_settings
 from zetcd.health import MemberState, Status, Verdict, Writes, assess, unknown_verdict
 from zetcd.health.quota.disarm import AutoDisarm
 from zetcd.health.recent import WindowedCounter
@@ -18,7 +19,15 @@ from zetcd.health.verdict import Standby
 from zetcd.health.verdict.roster import roster_of
 from zetcd.messages.cluster import AlarmAction, AlarmRequest
 from zetcd.messages.damage import RepairCondition
-from zetcd.messages.health import ClusterView, NodeCondition, StoreSpace, WriteFailure
+from zetcd.messages.health import (
+    ClusterView,
+    NodeCondition,
+    Setting,
+    SlowCalls,
+    StoreSpace,
+    Waits,
+    WriteFailure,
+)
 from zetcd.messages.node import MetricSample
 from zetcd.messages.request_text import printable
 from zetcd.messages.state import (
@@ -32,6 +41,7 @@ from zetcd.runtime.files.archive_hold import read_summary
 from zetcd.runtime.files.background import LatestResult
 from zetcd.runtime.peers.own_address import lost_address
 from zetcd.runtime.processes.memory import Memory
+from zetcd.supervision.config_file import ConfigFile
 from zetcd.supervision.evidence import ArchiverMonitor, GatewayFailures, ReplicatorMonitor
 from zetcd.supervision.memory import AuthorityMonitor, ClusterArchive
 from zetcd.supervision.memory_limit import MemoryLimitWarning
@@ -51,7 +61,13 @@ _VIEW_SECONDS_MAX: Final = 3.0
 class NodeHealth:
     """Tracks node and cluster health on behalf of the supervisor."""
 
-    def __init__(self, config: Config, *, notifies: bool = False) -> None:
+    def __init__(
+        self, config: Config, *, notifies: bool = False, file: ConfigFile | None = None
+    ) -> None:
+        self._file = file
+        self._settings = tuple(Setting(*each) for each in cluster_settings(config))
+        #: The latest result of `NodeLatency.record_view`.
+        self.latency: tuple[SlowCalls | None, Waits | None] = (None, None)
         self._name = printable(config.name)
         self._peer_urls = config.initial_advertise_peer_urls
         self._service = service_of(config, notifies=notifies)
@@ -130,6 +146,10 @@ class NodeHealth:
             unarchived_seconds=self.archive.unarchived_seconds,
             changed_authorities=self._authorities.changed(states.certificates, now),
             certificates_begin=int(max((each.begins for each in states.certificates), default=0)),
+            slow_calls=self.latency[0],
+            waits=self.latency[1],
+            settings=self._settings,
+            has_changed_file=self._file is not None and self._file.has_changed(now),
         )
         self._view = (replace(view, own=replace(view.own, condition=condition)), now)
         return None if condition == view.own.condition else condition

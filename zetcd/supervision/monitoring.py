@@ -18,7 +18,9 @@ from zetcd.messages.node import MetricsRequest, MetricsResponse, OverviewQuery
 from zetcd.messages.top import GatewayTraffic, TopQuery
 from zetcd.runtime.mailbox import Address
 from zetcd.runtime.processes.process import process_age_seconds
+from zetcd.supervision.config_file import ConfigFile
 from zetcd.supervision.health import NodeHealth, verdict_metrics
+from zetcd.supervision.latency import NodeLatency
 from zetcd.supervision.metrics import archive_metrics, node_metrics
 from zetcd.supervision.node_status import NodeStatus
 from zetcd.supervision.overview import NodeOverview
@@ -49,14 +51,20 @@ class Monitoring:
         send: Callable[[Address, Message], object],
         *,
         notifies: bool,
+        file: ConfigFile | None,
     ) -> None:
         self._config = config
         self._member = member
         self._send = send
         self._forked_at = time.monotonic() - process_age_seconds()
-        self.health = NodeHealth(config, notifies=notifies)
+        self.health = NodeHealth(config, notifies=notifies, file=file)
+        self._latency = NodeLatency(member.processes.all)
         self._overview = NodeOverview(
-            config.name, member.processes.reported_samples, member.status, changed_settings(config)
+            config.name,
+            member.processes.reported_samples,
+            member.status,
+            changed_settings(config),
+            self._latency.last_minute,
         )
         self._traffic = NodeTraffic(config.name, gateway_addresses(config))
 
@@ -90,6 +98,7 @@ class Monitoring:
             str(each): self._member.policy.failures(each) for each in self._member.addresses
         }
         self.health.repair = self._member.repairs.policy.condition(time.time())
+        self.health.latency = self._latency.record_view(view, now)
         details = self._overview.record_view(view, now, is_ready=self._member.is_ready())
         states = self._member.processes.states()
         gateways = {

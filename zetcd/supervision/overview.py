@@ -13,10 +13,18 @@ from collections.abc import Callable, Iterable
 from typing import Final
 
 import msgspec
+from msgspec.structs import replace
 
 from zetcd.core.archive.summary import ArchiveSummary
 from zetcd.health import Verdict
-from zetcd.health.overview import ArchiveStatus, MemberDetails, Overview, ProcessInfo, StoreMoment
+from zetcd.health.overview import (
+    ArchiveStatus,
+    CallLatency,
+    MemberDetails,
+    Overview,
+    ProcessInfo,
+    StoreMoment,
+)
 from zetcd.health.overview.events import Events
 from zetcd.health.overview.timeline import POINT_SECONDS, Sample, Timeline, Total, with_metrics
 from zetcd.health.verdict.redaction import without_addresses
@@ -55,10 +63,12 @@ class NodeOverview:
         samples: Callable[[], Iterable[MetricSample]],
         status: Callable[[], NodeStatus],
         settings: dict[str, str] | None = None,
+        latency: Callable[[float], CallLatency | None] = lambda _now: None,
     ) -> None:
-        """Start with empty charts. ``status`` is only called while member details are being requested."""
+        """Start with empty charts. ``status`` and ``latency`` are called only while details are requested."""
         self._samples = samples
         self._status = status
+        self._latency = latency
         self._settings = settings or {}
         self._timeline = Timeline()
         self._events = Events(name, int(time.time()))
@@ -142,7 +152,7 @@ class NodeOverview:
         if now >= self._detailed_at + _DETAILS_SECONDS:
             recent = self._timeline.last_minute(self._count())
             details = _details_of(self._status(), recent, self._numbers.get(_CONNECTIONS, 0))
-            self._details = msgspec.json.encode(details)
+            self._details = msgspec.json.encode(replace(details, latency=self._latency(now)))
             self._detailed_at = now
         return self._details
 

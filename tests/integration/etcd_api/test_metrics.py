@@ -63,6 +63,8 @@ OF_TROUBLE = {
     "zetcd_repairs_last_day",
     "zetcd_scrub_findings_total",
     "zetcd_scrub_progress_ratio",
+    # A lone client is never queued.
+    "zetcd_gateway_queue_seconds_total",
     # Only a member with little memory has this budget.
     "zetcd_watch_budget_used_ratio",
     # Covered by `tests/unit/gateway/auth/test_limits.py`.

@@ -51,6 +51,7 @@ from zetcd.telemetry import log as telemetry
 lazy from zetcd.commands.etcd.config_file import read_config_file
 lazy from zetcd.commands.etcd.new_cluster import force_new_cluster, remove_marker
 lazy from zetcd.commands.supervise import run_node
+lazy from zetcd.supervision.config_file import ConfigFile
 
 #: The exit codes used by etcd.
 _FAILED: Final = 1
@@ -236,6 +237,7 @@ def run_member(config: Config, settings: Settings, environment: Mapping[str, str
         notify_socket=environment.get("NOTIFY_SOCKET", ""),
         prepare=prepare,
         warnings=ignored_variables(config, environment),
+        etcd_file=_watched(settings.file) if settings.file else None,
     )
     if ending.code is ExitCode.REMOVED:
         # Exit successfully, as etcd does, so that a service manager does not restart the member.
@@ -247,6 +249,10 @@ def run_member(config: Config, settings: Settings, environment: Mapping[str, str
         signal.signal(ending.signal, signal.SIG_DFL)
         os.kill(os.getpid(), ending.signal)
     sys.exit(ExitCode.OK)
+
+
+def _watched(file: str) -> ConfigFile:
+    return ConfigFile(Path(file), lambda text: read_config_file(file, text).values())
 
 
 def _print_versions() -> None:

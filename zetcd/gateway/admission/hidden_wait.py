@@ -122,6 +122,7 @@ class HiddenWait:
 
     def _hold(self, held: _Held, now: float) -> None:
         pending = held.pending
+        pending.timing = None
         self._held.append(held)
         self._held_bytes += pending.body_bytes
         # The request keeps its whole timeout for the time after the wait.

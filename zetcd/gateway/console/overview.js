@@ -1,4 +1,4 @@
-// The Overview page: the health verdict, the members, charts of the last hour, and events.
+// The Overview page: the health verdict, the members, their calls, charts of the last hour, and events.
 
 import { listen } from "./api.js";
 import { chart } from "./charts.js";
@@ -13,6 +13,7 @@ const ANSWER_SECONDS = 4;
 const EVENTS_SHOWN = 8;
 const ARCHIVE_LATE_SECONDS = 60;
 const SEVERITIES = { critical: ["bad", "Critical"], warning: ["warn", "Warning"], note: ["soft", "Note"] };
+const WAITS = ["Disk", "Network", "Core", "Queue"];
 const ABSENT = ["missing", "foreign", "unstarted"];
 
 const label = (member) => member?.name || member?.id || UNKNOWN;
@@ -63,7 +64,6 @@ function memberRow(overview, member, view) {
   if (overview.needs_user) return row;
   return [
     ...row,
-    known(details?.fsync_ms, milliseconds),
     known(details?.connections, number),
     known(details?.memory_bytes, size),
     known(details?.uptime_seconds, duration),
@@ -72,7 +72,7 @@ function memberRow(overview, member, view) {
 
 function membersView(overview, view) {
   const { members } = overview.verdict;
-  const headings = ["Member", "Role", "State", "Lag", "Store", "Disk sync", "Connections", "Memory", "Up"];
+  const headings = ["Member", "Role", "State", "Lag", "Store", "Connections", "Memory", "Up"];
   const rows = members.map((member) => memberRow(overview, member, view));
   const problems = members.flatMap((member) =>
     (detailsOf(overview, member)?.processes ?? [])
@@ -88,6 +88,21 @@ function membersView(overview, view) {
   );
 }
 
+function callsView(overview) {
+  const rows = overview.verdict.members.map((member) => {
+    const latency = detailsOf(overview, member)?.latency ?? {};
+    const cell = (name) => known(latency[`${name}_ms`], milliseconds);
+    const pair = (kind) => known(latency[`${kind}_p99_ms`], () => `${cell(`${kind}_median`)} / ${cell(`${kind}_p99`)}`);
+    return [h("strong", label(member)), pair("read"), pair("write"), ...WAITS.map((each) => cell(each.toLowerCase()))];
+  });
+  return h(
+    "section.calls",
+    h("h2", "Calls in the last minute"),
+    h("p.small.soft", "The median and the 99th percentile, and then the mean waits."),
+    table("Calls", ["Member", "Reads", "Writes", ...WAITS], 1, rows),
+  );
+}
+
 function processesView(member, { processes }) {
   const rows = processes.map((each) => [
     each.problem ? h("strong.warn", each.name) : each.name,
@@ -98,11 +113,10 @@ function processesView(member, { processes }) {
     size(each.memory_bytes ?? 0),
   ]);
   const title = `Processes of ${label(member)}`;
-  const quick = processes.some((each) => each.problem) ? "" : "No process is slow. ";
   return h(
     "div.panel",
     h("h3", title),
-    h("p.small.soft", `${quick}Durations are one-minute averages. zetcd ${member.version}, id ${member.id}.`),
+    h("p.small.soft", `Durations are one-minute averages. zetcd ${member.version}, id ${member.id}.`),
     table(title, ["Process", "State", "Measure", "Restarts", "CPU", "Memory"], 3, rows),
   );
 }
@@ -212,7 +226,7 @@ function bodyView(overview, view) {
   }
   return h(
     "div.columns",
-    h("div", members, chartsView(overview, view.points)),
+    h("div", members, members && callsView(overview), chartsView(overview, view.points)),
     h("div", storeView(overview), archiveView(overview), eventsView(overview, view)),
   );
 }

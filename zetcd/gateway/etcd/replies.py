@@ -118,6 +118,8 @@ class EtcdReplies:
     def _close(self, pending: Pending) -> None:
         pending.is_open = False
         del self._open[pending.request_id]
+        if pending.timing is not None:
+            pending.timing.end(self.now - pending.started)
 
     def find(self, request_id: int) -> Pending | None:
         """Return the open request with the given id, or None."""

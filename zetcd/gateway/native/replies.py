@@ -151,6 +151,8 @@ class NativeReplies:
         session = cast(Session, pending.owner)
         del session.pending[pending.request_id]
         self.pending_count -= 1
+        if pending.timing is not None:
+            pending.timing.end(self.now - pending.started)
         return session.routing_id
 
     def respond(self, pending: Pending, response: Message) -> None:

@@ -120,6 +120,7 @@ class ReadServer:
         self._authorizer = authorizer
         self._budget_of = budget_of
         self._defects = options.defects
+        self._call_times = options.call_times
         self._encode_key = options.encode_key
         #: Whether authentication is enabled, as of the current event loop iteration.
         self._is_auth_enabled = False
@@ -394,6 +395,7 @@ class ReadServer:
             assert response is not None
             self._replies.respond(pending, response)
             return cost
+        pending.timing = self._call_times.timing_of_large(pending.request)
         # Only range responses are split into parts.
         answer.part = cast(RangeResponse | None, response)
         queue.hold(answer, held_bytes)

@@ -106,8 +106,8 @@ class TrafficSampler:
             address = self.address_of(call, shown)
             self._fresh.append((shown.token, shown.common_name, address, prefix_of(key), usage))
 
-    def sample_call(self, pending: Pending, countdown: Countdown) -> None:
-        """Sample the call that exhausted the countdown."""
+    def sample_call(self, pending: Pending, countdown: Countdown) -> float:
+        """Sample the call that exhausted the countdown, and return the number of calls that it stands for."""
         size = pending.body_bytes
         weight = countdown.weight(size + CALL_BYTES)
         # Skip range requests of size 0. The gateway generates these itself for its second pass over a large range.
@@ -123,6 +123,7 @@ class TrafficSampler:
             self._fresh_writes.append(
                 (pending, address, prefix_of(key), weight * (size + PUT_COST_BYTES))
             )
+        return weight
 
     def sample_response(self, pending: Pending, size: int) -> None:
         """Sample the response that exhausted the countdown."""

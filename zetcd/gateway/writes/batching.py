@@ -230,6 +230,8 @@ class ProposalQueue:
         #: These counters are reported in the gateway's status.
         self.batches_count = 0
         self.requests_count = 0
+        #: For how long the first request of each batch has waited to be proposed, in total.
+        self.queued_seconds = 0.0
         #: The number of batches for which the apply actor has returned results.
         self.results_count = 0
         #: The number of batches containing a write that succeeded while the client was still waiting.
@@ -410,6 +412,7 @@ class ProposalQueue:
         if holds_slot:
             self._pending_since = min(self._pending_since, now)
         self.batches_count += 1
+        self.queued_seconds += now - pendings[0].started
         self.requests_count += len(pendings)
         return Propose(batch_id, data, _NORMAL, bound_term)
 

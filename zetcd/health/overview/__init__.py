@@ -47,6 +47,23 @@ class ArchiveStatus(msgspec.Struct, frozen=True):
     retention: str | None = None
 
 
+class CallLatency(msgspec.Struct, frozen=True, kw_only=True):
+    """How long a member's calls took in the last minute, and their mean waits. None means that there was no sample."""
+
+    read_median_ms: float | None = None
+    read_p99_ms: float | None = None
+    write_median_ms: float | None = None
+    write_p99_ms: float | None = None
+    #: A sync of this member's log.
+    disk_ms: float | None = None
+    #: A round trip to the leader, or from the leader to a quorum.
+    network_ms: float | None = None
+    #: The wait of a write's turns in this member's processes for a core, including pauses by a CPU quota.
+    core_ms: float | None = None
+    #: The wait of a write in its gateway before it is proposed.
+    queue_ms: float | None = None
+
+
 class MemberDetails(msgspec.Struct, frozen=True, kw_only=True):
     """Additional details that a member reports about itself while clients are requesting an overview."""
 
@@ -59,6 +76,8 @@ class MemberDetails(msgspec.Struct, frozen=True, kw_only=True):
     #: The member's processes; those with a problem come first.
     processes: tuple[ProcessInfo, ...]
     archive: ArchiveStatus | None = None
+    #: None if the member does not measure its calls.
+    latency: CallLatency | None = None
 
 
 class TimelinePoint(msgspec.Struct, frozen=True, array_like=True):

@@ -1,26 +1,29 @@
-"""Formats an overview as text: the verdict, the members' processes, charts of the last hour, and the events."""
+"""Formats an overview as text: the verdict, the members' calls and processes, the charts and the events."""
 
 from __future__ import annotations
 
 from collections.abc import Callable, Iterator, Sequence
 from typing import Final
 
-from zetcd.health.overview import ArchiveStatus, MemberDetails, Overview
+from zetcd.health.overview import ArchiveStatus, CallLatency, MemberDetails, Overview
 from zetcd.health.verdict.text import table, verdict_text
 from zetcd.health.words import label, mebibytes, milliseconds, timestamp
 from zetcd.messages.request_text import printable
 
 _BARS: Final = "▁▂▃▄▅▆▇█"
 _CHART_COLUMNS: Final = 60
+_LATENCY_COLUMNS: Final = ("NAME", "READS", "WRITES", "DISK", "NETWORK", "CORE", "QUEUE")
 
 
 def overview_text(overview: Overview) -> str:
     """Return the lines that ``zetcdctl overview`` prints."""
     names = {each.id: label(each) for each in overview.verdict.members}
-    parts = [
-        list(_member_lines(names.get(each.id, each.id), each))
-        for each in sorted(overview.details, key=lambda each: names.get(each.id, ""))
-    ]
+    details = sorted(overview.details, key=lambda each: names.get(each.id, ""))
+    parts = [list(_member_lines(names.get(each.id, each.id), each)) for each in details]
+    if any(each.latency for each in details):
+        rows = [_latency_row(names.get(each.id, each.id), each.latency) for each in details]
+        title = "Calls in the last minute (median / 99th percentile), and their mean waits:"
+        parts.insert(0, [title, *table([_LATENCY_COLUMNS, *rows])])
     seen_by = names.get(overview.verdict.seen_by, "this member")
     if overview.points:
         since = timestamp(overview.points[0].time)
@@ -34,9 +37,22 @@ def overview_text(overview: Overview) -> str:
     return verdict_text(overview.verdict) + rest
 
 
+def _latency_row(name: str, latency: CallLatency | None) -> tuple[str, ...]:
+    def cell(*values: float | None) -> str:
+        return " / ".join(milliseconds(each) for each in values if each is not None) or "-"
+
+    found = latency or CallLatency()
+    return (
+        name,
+        cell(found.read_median_ms, found.read_p99_ms),
+        cell(found.write_median_ms, found.write_p99_ms),
+        *map(cell, (found.disk_ms, found.network_ms, found.core_ms, found.queue_ms)),
+    )
+
+
 def _member_lines(name: str, details: MemberDetails) -> Iterator[str]:
     problems = " ".join(filter(None, (each.problem for each in details.processes)))
-    yield f"{name}: {problems or 'No process is slow.'}"
+    yield f"{name}: {problems}".rstrip()
     rows = [
         (
             each.name,

@@ -23,6 +23,8 @@ from zetcd.health.verdict.network import network_findings
 from zetcd.health.verdict.repairs import is_repairing, repair_findings
 from zetcd.health.verdict.roster import STALLED_SECONDS, Roster, foreign_histories, obstacle_of
 from zetcd.health.verdict.service import READ_LOG, START
+from zetcd.health.verdict.settings import setting_findings
+from zetcd.health.verdict.slow_calls import slow_call_findings
 from zetcd.health.verdict.standby import standby_findings
 from zetcd.health.verdict.store_location import store_findings
 from zetcd.health.verdict.survivors import PLAN_STEP, survivor_step, survivors_of
@@ -67,6 +69,7 @@ def findings_of(roster: Roster, now: float) -> tuple[Finding, ...]:
         *_long_entries(roster),
         *_hidden_keys(roster),
         *_encryption(roster),
+        *slow_call_findings(roster),
         *_disks(roster),
         *network_findings(roster),
         *store_findings(roster, SLOW_FSYNC_MS),
@@ -76,6 +79,7 @@ def findings_of(roster: Roster, now: float) -> tuple[Finding, ...]:
         *_certificates(roster, now),
         *authority_findings(roster),
         *revocation_findings(roster),
+        *setting_findings(roster),
         *version_findings(roster),
         *downgrade_findings(roster),
     ]

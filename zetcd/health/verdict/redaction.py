@@ -1,4 +1,4 @@
-"""Removes the addresses from a verdict, for callers who have shown neither a token nor a certificate.
+"""Removes the addresses and settings from a verdict, for callers who have shown neither a token nor a certificate.
 
 Findings quote errors from other programs, so addresses are recognized by their form, whichever rule wrote them. Names
 and states stay, because nobody can log in without a quorum.
@@ -13,10 +13,11 @@ from typing import Final
 from msgspec.structs import replace
 
 from zetcd.common.name_lookup import is_address
-from zetcd.health.verdict import Finding, Step, Verdict
+from zetcd.health.verdict import Finding, Step, Verdict, codes
+from zetcd.health.verdict.settings import DIFFERENT
 
 HIDDEN: Final = "HIDDEN"
-_ASK: Final = Step("To see the hidden addresses, run this on a member's machine:", "zetcd status")
+_ASK: Final = Step("To see what is hidden, run this on a member's machine:", "zetcd status")
 _URL: Final = re.compile(r"""\b[a-z][a-z0-9+]{1,15}://[^\s,'"()]*[^\s,'"().:;]""")
 #: A run of the characters that a host and its port can have, without the punctuation that may end it.
 _WORD: Final = re.compile(r"[\w\[:][\w.:%\[\]-]*[\w\]]|\w")
@@ -44,7 +45,9 @@ def _finding(finding: Finding, names: frozenset[str]) -> Finding:
     # Steps quote no errors, but they name files and settings, which look like domains.
     hide = partial(_text, names=names, has_domains=False)
     steps = tuple(Step(hide(each.text), hide(each.command)) for each in finding.steps)
-    shown = replace(finding, text=_text(finding.text, names), steps=steps)
+    has_settings = finding.code == codes.SETTINGS_DIFFER
+    text = f"{DIFFERENT}: {HIDDEN}." if has_settings else _text(finding.text, names)
+    shown = replace(finding, text=text, steps=steps)
     return finding if shown == finding else replace(shown, steps=(*steps, _ASK))
 
 

@@ -8,6 +8,7 @@ from tests.datadriven.health_text import NOW, described, view_of
 from zetcd.health import assess
 from zetcd.health.overview import (
     ArchiveStatus,
+    CallLatency,
     Event,
     MemberDetails,
     Overview,
@@ -103,6 +104,7 @@ def test_the_text_has_processes_archive_charts_and_events_without_control_charac
         fsync_ms=None,
         processes=(with_metrics(ProcessInfo("gateway-0", "ready"), {}, 1),),
         archive=ArchiveStatus(3, NOW, 0, "never proved", False, ("prune",)),
+        latency=CallLatency(write_median_ms=2, write_p99_ms=300, disk_ms=1.5, core_ms=0),
     )
     overview = Overview(
         time=NOW,
@@ -111,7 +113,8 @@ def test_the_text_has_processes_archive_charts_and_events_without_control_charac
         points=(TimelinePoint(NOW, 1, None, 0, None, 0), TimelinePoint(NOW + 10, 2, 1, 8, None, 0)),
         events=(Event(NOW, "\x1b[2J"),),
     )
-    assert overview_text(overview).partition("a: No process is slow.\n")[2].splitlines() == [
+    assert "a     -      2.0 ms / 300 ms  1.5 ms  -        0.0 ms  -\n" in overview_text(overview)
+    assert overview_text(overview).partition("\na:\n")[2].splitlines() == [
         "  PROCESS    STATE  RESTARTS  CPU    MEMORY   MEASURE",
         "  gateway-0  ready  0         0.0 %  0.0 MiB  1 request queued",
         "  archive  lag 3s  restorable from 2030-01-01T00:00:00Z  gaps 0  never proved  prune FAILS",
