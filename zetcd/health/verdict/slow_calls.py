@@ -31,6 +31,8 @@ _MOST: Final = 0.4
 _MUCH: Final = 0.25
 #: The share that the wait for a core must take. It is lower, because the threads of ZeroMQ are not measured.
 _CORE_SHARE: Final = 0.15
+#: The share of a write's turns on a member that a round trip needs too.
+_RAFT_SHARE: Final = 2 / 7
 _THROTTLED_MIN: Final = 0.1
 #: A flood has this many calls open at once, or keeps a member's processes running for this share of the time.
 _FLOOD_CALLS: Final = 8
@@ -109,8 +111,10 @@ class _Calls:
         return self.load(member).late_ms + self.load(self.leader).late_ms
 
     def floor_ms(self, member: MemberHealth) -> float:
+        """Return the time that every round trip takes, without its waits for a core."""
         link = self.link(member)
-        return max(link.best_ms, link.floor_ms - self.late_ms(member))
+        core_ms = _RAFT_SHARE * (self.load(member).core_ms + self.load(self.leader).core_ms)
+        return max(link.best_ms, link.floor_ms - core_ms)
 
     def core_wait(self) -> tuple[float, tuple[MemberHealth, ...]]:
         """Frequent calls wait for the same share of their time as the processes, and rare ones once for each turn."""

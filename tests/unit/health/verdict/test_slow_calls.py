@@ -141,6 +141,11 @@ CAUSES = {
         "calls-slow-network",
         "21",
     ),
+    "a link on a busy machine with late timers": (
+        (STARVED, replace(STARVED, writes={185: 50}, trips={177: 20}, late_ticks={120: 80}), IDLE),
+        "calls-slow-network",
+        "21",
+    ),
     "the leader's links": ((Period(writes={85: 100}), FAR, FAR), "calls-slow-network", "21"),
     "lost packets": (
         (IDLE, Period(reads={1: 300, 210: 40}, trips={1: 16, 210: 4}), IDLE),
