@@ -70,11 +70,14 @@ func (c *Client) call(ctx context.Context, request question, response Message) e
 		if err != nil {
 			return because(err, last)
 		}
-		err = s.roundTrip(ctx, a, response)
+		if login, ok := request.(*AuthenticateRequest); ok {
+			err = s.switchUser(ctx, a, login, response.(*AuthenticateResponse))
+		} else {
+			err = s.roundTrip(ctx, a, response)
+		}
 		e, ok := errors.AsType[*Error](err)
 		switch {
 		case err == nil:
-			c.adoptLogin(request, response)
 			return nil
 		case errors.Is(err, errNotSent):
 			if a.waitsForFence {
@@ -325,25 +328,41 @@ func (c *Client) canFix(err error) bool {
 	return c.config.Username != "" && (c.token == "" || !errors.Is(err, ErrUserEmpty))
 }
 
-// adoptLogin saves the credentials from an explicit login by the application, for use in later sessions and token
-// refreshes.
-func (c *Client) adoptLogin(request question, response Message) {
-	if login, ok := request.(*AuthenticateRequest); ok {
-		c.mu.Lock()
-		defer c.mu.Unlock()
-		c.config.Username, c.config.Password = login.Name, login.Password
-		c.token = response.(*AuthenticateResponse).Token
+// beginLogin waits until no other login is running, because the one that completes last decides the session's user.
+func (s *session) beginLogin(ctx context.Context) error {
+	select {
+	case s.loggingIn <- struct{}{}:
+		return nil
+	case <-ctx.Done():
+		return expired(ctx, RetrySafe, "waiting for a log-in")
 	}
+}
+
+func (s *session) endLogin() { <-s.loggingIn }
+
+// switchUser sends the application's own login, and saves its credentials for later sessions and token refreshes.
+func (s *session) switchUser(ctx context.Context, a *call, login *AuthenticateRequest, response *AuthenticateResponse) error {
+	if err := s.beginLogin(ctx); err != nil {
+		return err
+	}
+	defer s.endLogin()
+	if err := s.roundTrip(ctx, a, response); err != nil {
+		return err
+	}
+	c := s.client
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	c.config.Username, c.config.Password, c.token = login.Name, login.Password, response.Token
+	s.loginID = c.lastID + 1 // Any request so far may have been checked against the former token.
+	return nil
 }
 
 // logIn authenticates the session, unless it has already logged in since the request with the given ID was sent.
 func (s *session) logIn(ctx context.Context, after uint64) error {
-	select {
-	case s.loggingIn <- struct{}{}:
-		defer func() { <-s.loggingIn }()
-	case <-ctx.Done():
-		return expired(ctx, RetrySafe, "waiting for a log-in")
+	if err := s.beginLogin(ctx); err != nil {
+		return err
 	}
+	defer s.endLogin()
 	c := s.client
 	c.mu.Lock()
 	isDone := s.loginID > after

@@ -139,7 +139,7 @@ class AsyncClient(AsyncCalls):
         if (loop := asyncio.get_running_loop()) is not self._loop:
             self._bind(loop)
         now = time.monotonic()
-        self._session.wake(now)
+        self._session.wake(now, self._transport.receive)
         return now
 
     def _bind(self, loop: asyncio.AbstractEventLoop) -> None:

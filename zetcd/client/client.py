@@ -194,7 +194,7 @@ class Client(Calls):
 
     def _now(self) -> float:
         now = time.monotonic()
-        self._session.wake(now)
+        self._session.wake(now, self._transport.receive)
         return now
 
     def _due_at(self) -> float:

@@ -36,6 +36,8 @@ class Endpoints(NamedTuple):
     retired: frozenset[str] = frozenset()
     #: The URL that gave the list.
     source: str = ""
+    #: When the list was requested.
+    asked_at: float = float("-inf")
 
 
 class Membership:
@@ -65,10 +67,12 @@ class Membership:
         if endpoint in self.own and cluster_id not in (0, self.endpoints.cluster_id):
             self.endpoints = Endpoints(cluster_id, self.own)
 
-    def record_list(self, source: str, cluster_id: int, members: Iterable[Member]) -> None:
-        """Replace the list with the one that ``source`` has given."""
+    def record_list(
+        self, source: str, cluster_id: int, members: Iterable[Member], asked_at: float
+    ) -> None:
+        """Replace the list with the one that ``source`` has given, unless another connection has got a later one."""
         old, own = self.endpoints, self.own
-        if cluster_id != old.cluster_id:
+        if cluster_id != old.cluster_id or asked_at < old.asked_at:
             return
         urls = (self._usable_urls(each, source) for each in members if not each.is_learner)
         listed = tuple(dict.fromkeys(filter(None, chain(*zip_longest(*urls)))))[:_URLS_MAX]
@@ -79,7 +83,7 @@ class Membership:
         else:
             preferred = tuple(each for each in own if each not in retired)
         spares = tuple(each for each in dict.fromkeys(listed + own) if each not in preferred)
-        self.endpoints = Endpoints(cluster_id, preferred, spares, listed, retired, source)
+        self.endpoints = Endpoints(cluster_id, preferred, spares, listed, retired, source, asked_at)
 
     def _usable_urls(self, member: Member, source: str) -> Iterator[str]:
         is_source_local = _is_local(source)
@@ -109,6 +113,7 @@ class ListRequests:
         self.request_id = 0
         #: How often the request has been repeated after a login.
         self.attempts = 0
+        self.asked_at = 0.0
         self.due_at = float("inf")
         self._first_at = float("inf")
         #: The URL and the cluster id of the session, and of the one that got the last list.
@@ -122,7 +127,7 @@ class ListRequests:
         self.request_id = self.attempts = 0
 
     def record_request(self, request_id: int, now: float) -> None:
-        self.request_id = request_id
+        self.request_id, self.asked_at = request_id, now
         self.due_at = now + _LIST_SECONDS
 
     def record_answer(self) -> None:

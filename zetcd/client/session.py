@@ -31,6 +31,7 @@ Invariants
 
 from __future__ import annotations
 
+import contextlib
 from collections import deque
 from collections.abc import Callable
 from heapq import heappop, heappush
@@ -81,7 +82,7 @@ from zetcd.errors import (
     ZetcdError,
     from_wire,
 )
-from zetcd.messages.auth import AuthenticateResponse
+from zetcd.messages.auth import AuthenticateRequest, AuthenticateResponse
 from zetcd.messages.client import (
     FENCE,
     HEADER_BYTES,
@@ -607,15 +608,27 @@ class ClientSession:
 
     def _on_members(self, response: Response) -> None:
         if isinstance(response, MemberListResponse) and self.welcome is not None:
-            self.members.record_list(self._endpoint, self.welcome.cluster_id, response.members)
+            cluster_id, asked_at = self.welcome.cluster_id, self._lists.asked_at
+            self.members.record_list(self._endpoint, cluster_id, response.members, asked_at)
             self._lists.record_answer()
 
     def _members_refused(self, error: ZetcdError, now: float) -> None:
-        if self._login.should_retry(error, self._lists.attempts):
+        # The login that completes last decides the session's user, so it must not overlap with the application's.
+        calls = (*self._inflight.values(), *self.completed)
+        is_free = not any(type(each.request) is AuthenticateRequest for each in calls)
+        if is_free and self._login.should_retry(error, self._lists.attempts):
             self._lists.repeat(now)
             self._log_in_after(self._lists.request_id, now)
         else:
             self._lists.give_up(now)
+
+    def _salvage_members(self, frames: list[bytes]) -> None:
+        """Take the list from the unread frames of a connection that is about to be dropped."""
+        with contextlib.suppress(*DECODE_FAILURES):
+            for frame in frames:
+                header = unpack_header(frame)
+                if header.type == _RES and header.request_id == self._lists.request_id:
+                    self._on_members(decode_response(memoryview(frame)[HEADER_BYTES:]))
 
     # --- logging in ---------------------------------------------------------------------------------
 
@@ -781,15 +794,18 @@ class ClientSession:
         wake_at = min(self._timer_at, self._deadline_at, self.search_at)
         return min(wake_at, self._retries[0][0]) if self._retries else wake_at
 
-    def wake(self, now: float) -> None:
+    def wake(self, now: float, unread: Callable[[], list[bytes]] = list) -> None:
         """Check whether the session may have expired while the client was inactive.
 
         The server drops sessions that are inactive for too long. The client must detect a dropped session before
-        sending a write, or the write's outcome will be unknown.
+        sending a write, or the write's outcome will be unknown. ``unread`` returns the frames that have arrived
+        meanwhile, because a client with one quick call in each session would otherwise never read a member list.
         """
         slept = now - self._last_iteration
         self._last_iteration = now
         if self.state is SessionState.READY and self._liveness.may_have_expired(slept):
+            if self._lists.request_id:
+                self._salvage_members(unread())
             error = NotConnected("no response since the client was last used")
             self._reconnects.skip_backoff()
             self._end_connection(error, now, moves=False)

@@ -8,8 +8,9 @@ from zetcd.client import ClientOptions
 from zetcd.client.curve import CurveOptions
 from zetcd.client.membership import Membership
 from zetcd.errors import NoLeader, NotConnected, PermissionDenied
-from zetcd.messages.client import FrameType
+from zetcd.messages.client import FrameType, pack_frame
 from zetcd.messages.cluster import Member, MemberListRequest, MemberListResponse
+from zetcd.messages.codec import encode
 from zetcd.messages.kv import RangeRequest, ResponseHeader
 
 KEYS = CurveOptions(server_keys_file="members.pub")
@@ -18,7 +19,7 @@ KEYS = CurveOptions(server_keys_file="members.pub")
 def listed(own, *members, **options):
     membership = Membership(ClientOptions(endpoints=own, **options))
     membership.record_welcome(own[0], 7)
-    membership.record_list(own[0], 7, [Member(1, "", (), x, native_urls=x) for x in members])
+    membership.record_list(own[0], 7, [Member(1, "", (), x, native_urls=x) for x in members], 0)
     return membership.endpoints.listed
 
 
@@ -52,7 +53,7 @@ def test_a_list_takes_the_members_in_turn_up_to_a_limit():
 def test_a_late_list_of_the_previous_cluster_is_ignored():
     membership = Membership(ClientOptions(endpoints=ENDPOINTS))
     membership.record_welcome(ENDPOINTS[0], 8)
-    membership.record_list("tcp://d:1", 7, [Member(1, native_urls=("tcp://d:1",))])
+    membership.record_list("tcp://d:1", 7, [Member(1, native_urls=("tcp://d:1",))], 0)
     assert membership.endpoints.preferred == ENDPOINTS
     assert not membership.admits("tcp://d:1", 7)
 
@@ -85,6 +86,19 @@ def test_a_client_asks_once_a_minute_whatever_the_answers():
         if error:
             dialogue.refuse(request_id, error)
     assert dialogue.session.connections_count == 1
+
+
+@pytest.mark.parametrize("has_later", [False, True])
+def test_a_client_that_has_slept_takes_its_unread_list_unless_it_has_a_later_one(has_later):
+    dialogue = following()
+    (request_id,) = lists_during(dialogue, 62)
+    members = dialogue.session.members
+    old, later = (Member(1, native_urls=(each,)) for each in ("tcp://old:1", "tcp://later:1"))
+    if has_later:  # A lease's connection has got it.
+        members.record_list(ENDPOINTS[1], members.endpoints.cluster_id, [later], dialogue.now + 60)
+    body = encode(MemberListResponse(ResponseHeader(1, 1), (old,)))
+    dialogue.session.wake(dialogue.now + 99, lambda: [pack_frame(FrameType.RES, request_id, body)])
+    assert members.endpoints.listed == (later if has_later else old).native_urls
 
 
 def test_an_error_names_a_preferred_url_and_a_refusal_waits_for_the_spare():
