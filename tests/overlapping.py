@@ -27,6 +27,7 @@ OVERLAPPING = {
     f"{_REAL}/native_clients/test_services.py::test_the_services_outlast": (
         f"{_REAL}/native_clients/test_services.py::test_each_service_leads"
     ),
+    "tests/protocol/test_learned_keys.py": f"{_REAL}/python_client/test_following.py",
     "tests/protocol/test_replacement.py": f"{_REAL}/python_client/test_following.py",
     f"{_CASE}[writes_and_snapshots": "tests/unit/runtime/peers/test_links.py",
     f"{_CASE}[a_snapshot_crosses": "tests/unit/core/checkpoint/test_receiving.py",

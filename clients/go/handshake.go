@@ -17,6 +17,10 @@ func (c *Client) reach(address string, token string) (*zmtp.Conn, *welcome, erro
 	ctx, cancel := context.WithTimeout(c.life, c.config.ConnectTimeout)
 	defer cancel()
 	peer, err := c.dial(ctx, address)
+	// A spare gets one attempt in several rounds, so trying one key each time could outlast a lease.
+	for errors.Is(err, zmtp.ErrOtherKeys) && !slices.Contains(c.config.Endpoints, address) {
+		peer, err = c.dial(ctx, address)
+	}
 	if err != nil {
 		return nil, nil, c.notWelcome(address, err)
 	}

@@ -168,7 +168,7 @@ class AsyncClient(AsyncCalls):
                 break
             session.receive(frame, now)
         if loss:
-            session.lost(number, loss, now)
+            session.lost(number, loss, now, has_other_keys=transport.has_other_keys)
         if now >= session.wake_at:
             session.handle_timer(now)
             if now >= session.search_at:

@@ -212,7 +212,7 @@ class Client(Calls):
             loss = transport.disconnect_reason()
             self._read(now)
             if loss:
-                session.lost(transport.number, loss, now)
+                session.lost(transport.number, loss, now, has_other_keys=transport.has_other_keys)
             if now >= session.wake_at:
                 session.handle_timer(now)
                 if now >= session.search_at:

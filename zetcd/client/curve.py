@@ -146,6 +146,11 @@ class Keyring:
         """Record that a connection to ``endpoint`` succeeded."""
         self._failures.pop(endpoint, None)
 
+    def has_other_keys(self, endpoint: str, event: int) -> bool:
+        """Return whether ``event``, which `verdict` has seen, may mean a wrong server key, and others are untried."""
+        failures = self._failures.get(endpoint, 0)
+        return self.is_needed and event == _FAILED and failures % self._keys_count != 0
+
     def verdict(self, endpoint: str, event: int, value: int) -> str:
         """Return the reason for a permanent failure to connect to ``endpoint``, or "" if a retry may succeed.
 

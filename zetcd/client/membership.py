@@ -8,14 +8,17 @@ Invariant: a URL that is not the client's own is admitted only with the cluster 
 from __future__ import annotations
 
 import contextlib
-from collections.abc import Iterable, Iterator
+from collections.abc import Callable, Iterable, Iterator
 from itertools import chain, zip_longest
 from typing import Final, NamedTuple
 
 from zetcd.client.options import ClientOptions, is_web, parse_endpoint, uses_tls
+from zetcd.client.requests import Response
+from zetcd.client.responses import DECODE_FAILURES, decode_response
 from zetcd.client.web import socket_path_of
 from zetcd.common.name_lookup import is_loopback
 from zetcd.errors import InvalidArgument
+from zetcd.messages.client import HEADER_BYTES, FrameType, unpack_header
 from zetcd.messages.cluster import Member
 
 _URLS_MAX: Final = 64
@@ -129,6 +132,15 @@ class ListRequests:
     def record_request(self, request_id: int, now: float) -> None:
         self.request_id, self.asked_at = request_id, now
         self.due_at = now + _LIST_SECONDS
+
+    def find_answer(self, unread: Callable[[], list[bytes]]) -> Response | None:
+        """Return the awaited answer, if it is among the unread frames of a connection that is about to be dropped."""
+        with contextlib.suppress(*DECODE_FAILURES):
+            for frame in unread() if self.request_id else ():
+                header = unpack_header(frame)
+                if header.type == FrameType.RES and header.request_id == self.request_id:
+                    return decode_response(memoryview(frame)[HEADER_BYTES:])
+        return None
 
     def record_answer(self) -> None:
         self._source, self._fresh_until = self._member, self.due_at

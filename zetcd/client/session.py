@@ -31,7 +31,6 @@ Invariants
 
 from __future__ import annotations
 
-import contextlib
 from collections import deque
 from collections.abc import Callable
 from heapq import heappop, heappush
@@ -606,7 +605,7 @@ class ClientSession:
         self.outbox.append(pack_frame(_REQ, self._new_id(), encode(request), deadline_ms))
         return self._last_id
 
-    def _on_members(self, response: Response) -> None:
+    def _on_members(self, response: Response | None) -> None:
         if isinstance(response, MemberListResponse) and self.welcome is not None:
             cluster_id, asked_at = self.welcome.cluster_id, self._lists.asked_at
             self.members.record_list(self._endpoint, cluster_id, response.members, asked_at)
@@ -621,14 +620,6 @@ class ClientSession:
             self._log_in_after(self._lists.request_id, now)
         else:
             self._lists.give_up(now)
-
-    def _salvage_members(self, frames: list[bytes]) -> None:
-        """Take the list from the unread frames of a connection that is about to be dropped."""
-        with contextlib.suppress(*DECODE_FAILURES):
-            for frame in frames:
-                header = unpack_header(frame)
-                if header.type == _RES and header.request_id == self._lists.request_id:
-                    self._on_members(decode_response(memoryview(frame)[HEADER_BYTES:]))
 
     # --- logging in ---------------------------------------------------------------------------------
 
@@ -687,9 +678,14 @@ class ClientSession:
         self.outbox.append(hello_frame(self.options.client, features, token))
         self._timer_at = now + self.options.connect_timeout
 
-    def lost(self, number: int, reason: str, now: float) -> None:
+    def lost(self, number: int, reason: str, now: float, *, has_other_keys: bool = False) -> None:
         """Record that the socket for connection ``number`` has disconnected."""
-        if self.connection is not None and self.connection.number == number:
+        if self.connection is None or self.connection.number != number:
+            return
+        # A spare gets one attempt in several rounds, so trying one key each time could outlast a lease.
+        if has_other_keys and self.state is SessionState.CONNECTING and self._is_greeting:
+            self._connect(now)
+        else:
             self._end_connection(NotConnected(f"{self.connection.endpoint}: {reason}"), now)
 
     def interrupted(self, now: float) -> None:
@@ -804,8 +800,7 @@ class ClientSession:
         slept = now - self._last_iteration
         self._last_iteration = now
         if self.state is SessionState.READY and self._liveness.may_have_expired(slept):
-            if self._lists.request_id:
-                self._salvage_members(unread())
+            self._on_members(self._lists.find_answer(unread))
             error = NotConnected("no response since the client was last used")
             self._reconnects.skip_backoff()
             self._end_connection(error, now, moves=False)

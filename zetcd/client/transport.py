@@ -145,6 +145,8 @@ class Link(Protocol):
     #: Whether every send must be followed by a read, because sending can consume the edge-triggered notification that
     #: input is available.
     is_edge_triggered: bool
+    #: Whether the member has rejected one server key, and others are still untried.
+    has_other_keys: bool
 
     def for_child(self, options: ClientOptions, frames_owed: Callable[[], int]) -> Link:
         """Return a new transport for use in a forked child, leaving this transport's connection untouched."""
@@ -264,6 +266,7 @@ class Transport:
         #: The frames to send once the host name has been resolved, or None if the address is already known.
         self._held: list[bytes] | None = None
         self._is_proven = True
+        self.has_other_keys = False
         self._port_diagnoser = PortDiagnoser()
         self._frames_read = 0
         #: The peak number of outstanding frames on this connection.
@@ -297,6 +300,7 @@ class Transport:
         self._monitor = monitor
         self.number = number
         self._failure = ""
+        self.has_other_keys = False
         self._held = None
         self._is_proven = False
         self._endpoint = endpoint
@@ -420,6 +424,7 @@ class Transport:
         if kind == _HANDSHAKE_SUCCEEDED:
             return self.disconnect_reason()
         self._permanent_failure = self._keyring.verdict(self._endpoint, kind, value)
+        self.has_other_keys = self._keyring.has_other_keys(self._endpoint, kind)
         return (
             "" if self._permanent_failure else _LOST_EVENTS.get(kind, "the connection was closed")
         )

@@ -5,6 +5,7 @@ import (
 	"crypto/rand"
 	"encoding/binary"
 	"errors"
+	"fmt"
 	"io"
 	"strings"
 	"syscall"
@@ -56,6 +57,9 @@ func (k *Keys) Handshake(conn *zmtp.Conn, address string, metadata []byte) (zmtp
 		err = errors.New("the member has closed the handshake: it has another key, or it stops")
 		if tried.failures++; tried.failures >= max(failuresMin, 2*len(keys.servers)) {
 			err = &zmtp.Refusal{Kind: zmtp.ErrKeysRefused, Reason: "the member has none of the server keys"}
+		}
+		if tried.failures%len(keys.servers) != 0 {
+			err = fmt.Errorf("%w (%w)", err, zmtp.ErrOtherKeys)
 		}
 	default:
 		tried.position++

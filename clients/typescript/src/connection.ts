@@ -60,8 +60,11 @@ function queueLimit(read: number, owed: number): number {
 export interface Listener {
   /** Called when a frame is received. */
   frame(frame: Buffer): void;
-  /** Called when the connection is lost. A diagnosis is given if reconnecting would fail in the same way. */
-  lost(reason: string, diagnosis?: Diagnosis): void;
+  /**
+   * Called when the connection is lost. A diagnosis is given if reconnecting would fail in the same way.
+   * `hasOtherKeys` is true if the member has rejected one server key, and others are still untried.
+   */
+  lost(reason: string, diagnosis?: Diagnosis, hasOtherKeys?: boolean): void;
 }
 
 /** The connection interface that a session depends on. */
@@ -140,6 +143,11 @@ export class Dialer {
     const count = (this.#closedHandshakes.get(endpoint) ?? 0) + 1;
     this.#closedHandshakes.set(endpoint, count);
     return this.hasKeys && count >= Math.max(FAILURES_MIN, 2 * this.#keysCount) ? UNKNOWN_SERVER : undefined;
+  }
+
+  /** Returns whether some server keys are still untried after `handshakeClosed`. */
+  hasOtherKeys(endpoint: string): boolean {
+    return (this.#closedHandshakes.get(endpoint) ?? 0) % this.#keysCount !== 0;
   }
 
   #failuresOf(endpoint: string): number {
@@ -273,7 +281,7 @@ class Connection implements Link {
     const diagnosis = this.#dialer.handshakeClosed(this.#endpoint);
     const cause = this.#dialer.hasKeys ? "it has another key, it stops" : "the member stops";
     const reason = `the connection was closed during the handshake: ${cause}, or this is the etcd API with TLS`;
-    this.#end(diagnosis?.reason ?? reason, diagnosis);
+    this.#end(diagnosis?.reason ?? reason, diagnosis, this.#dialer.hasOtherKeys(this.#endpoint));
   }
 
   /**
@@ -286,9 +294,9 @@ class Connection implements Link {
     return this.#isClosed;
   }
 
-  readonly #end = (reason: string, diagnosis?: Diagnosis): void => {
+  readonly #end = (reason: string, diagnosis?: Diagnosis, hasOtherKeys = false): void => {
     if (this.#isClosed) return;
     this.close();
-    this.#listener.lost(`${this.#endpoint}: ${reason}`, diagnosis);
+    this.#listener.lost(`${this.#endpoint}: ${reason}`, diagnosis, hasOtherKeys);
   };
 }

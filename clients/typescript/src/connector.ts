@@ -169,11 +169,18 @@ export class Connector {
       frame: (frame) => {
         if (isCurrent()) this.#receive(frame);
       },
-      lost: (reason, diagnosis) => {
+      lost: (reason, diagnosis, hasOtherKeys = false) => {
+        if (!isCurrent()) return;
+        // A spare gets one attempt in several rounds, so trying one key each time could outlast a lease.
+        if (hasOtherKeys && !this.membership.isOwn(next)) {
+          this.membership.pin(next);
+          this.#connect();
+          return;
+        }
         // If the client has connected before, only an explicit rejection is final. Other failures may be temporary,
         // such as a key rotation or a proxy responding for a member that is down.
         const isFinal = diagnosis !== undefined && (diagnosis.isStated || this.welcome === undefined);
-        if (isCurrent()) this.end(notConnected(reason, diagnosis?.problem, !isFinal), { isFinal });
+        this.end(notConnected(reason, diagnosis?.problem, !isFinal), { isFinal });
       },
     };
     const link = this.#dialer.dial(this.endpoint, listener);

@@ -1,57 +1,18 @@
 """Tests that a client turns to an advertised URL, over both protocols and with etcd, but only in its own cluster."""
 
-import asyncio
 import contextlib
 
 import pytest
 
 from bench.peers.build import BuildUnavailable
 from tests.integration.cluster import PATIENCE_SECONDS, Cluster, wait_until
-from tests.ports import free_port
-from tests.rig.loop_thread import LoopThread
-from tests.rig.proxy import copy_bytes, serve_caller
+from tests.rig.relay import Relay
 from tests.rig.systems import TREE, etcd
 from zetcd.client import Client, ClientOptions, LeaseSession, Lock
 from zetcd.errors import NotConnected
 
 pytestmark = [pytest.mark.integration, pytest.mark.timeout(900)]
 PASSWORD, KEY = "recognisable-password", "recognisable-key"
-
-
-class Relay:
-    """Forwards a port to the member at a URL, or to nobody, and records what the clients send."""
-
-    def __init__(self, scheme):
-        self._port, self._target, self._writers = free_port(), None, []
-        self.url, self.heard = f"{scheme}://127.0.0.1:{self._port}", bytearray()
-        self._thread = LoopThread("relay")
-        self._server = self._thread.call(asyncio.start_server(self._serve, "127.0.0.1", self._port))
-
-    async def _serve(self, reader, writer):
-        async def record(member):
-            while chunk := await reader.read(65536):
-                self.heard += chunk
-                member.write(chunk)
-
-        self._writers.append(writer)
-        with contextlib.closing(writer):
-            if self._target:
-                relay = lambda _, ends: [record(ends[1]), copy_bytes(ends[0], writer)]  # noqa: E731
-                await serve_caller(self._target, relay, reader, writer)
-
-    def route(self, url):
-        def switch():
-            self._target = url and ("127.0.0.1", int(url.rpartition(":")[2]))
-            self.heard.clear()
-            while self._writers:
-                self._writers.pop().transport.abort()
-
-        self._thread.do(switch)
-
-    def close(self):
-        self.route(None)
-        self._thread.do(self._server.close)
-        self._thread.close()
 
 
 @pytest.mark.parametrize("kind", ["tcp", "http", "etcd"])

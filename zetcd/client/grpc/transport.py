@@ -31,6 +31,7 @@ class GrpcTransport:
     """Manages a connection to one etcd API endpoint at a time."""
 
     is_edge_triggered = False
+    has_other_keys = False
 
     def __init__(self, options: ClientOptions, tls: ssl.SSLContext | None = None) -> None:
         """Create an unconnected transport. Pass ``tls`` to reuse a TLS context already loaded from ``options``.

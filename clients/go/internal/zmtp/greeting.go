@@ -27,6 +27,8 @@ var (
 	// ErrNoGreeting means that the peer closed the connection during the greeting exchange. [Probe] may be able to
 	// determine the cause.
 	ErrNoGreeting = errors.New("the connection was closed during the handshake: the member stops, or this is the etcd API with TLS")
+	// ErrOtherKeys is joined to the error of a member that has rejected one server key while others are still untried.
+	ErrOtherKeys = errors.New("other keys are still untried")
 )
 
 // Refusal describes a configuration mismatch that causes a peer to reject this client.
