@@ -182,6 +182,20 @@ def test_watch(either: Control) -> None:
         assert watch.interrupt() != 0
 
 
+def test_a_watch_says_that_its_member_is_gone(tmp_path) -> None:
+    with Cluster(tmp_path, size=1) as cluster, client_of(cluster) as client:
+        revision = client.put("a", "1").header.revision
+        command = [sys.executable, "-m", "zetcd.commands.zetcdctl.main", "watch", "a", "--rev=1"]
+        pipes = {"stdout": subprocess.PIPE, "stderr": subprocess.PIPE, "text": True}
+        with subprocess.Popen([*command, "--endpoints", *cluster.endpoints], **pipes) as watch:
+            try:
+                assert watch.stdout.readline() == "PUT\n"
+                cluster.kill_all()
+                assert f"--rev {revision + 1}" in watch.stderr.readline()
+            finally:
+                watch.kill()
+
+
 def test_watch_runs_a_program_for_each_event(ctl: Control, cluster: Cluster) -> None:
     """The event is passed to the program in environment variables."""
     program = ["sh", "-c", "echo ran for $ETCD_WATCH_EVENT_TYPE $ETCD_WATCH_KEY"]

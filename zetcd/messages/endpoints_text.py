@@ -26,6 +26,9 @@ def endpoints_text(members: Sequence[Member]) -> str:
     ):
         if urls:
             lines.append(f"  {protocol}: {','.join(dict.fromkeys(urls))}")
+    if not any(each.native_urls for each in voters):
+        # etcd's API does not list them.
+        lines.append("  native, if enabled: the same hosts at their native ports (2382 by default)")
     for each in voters:
         if not usable(each.client_urls + each.native_urls):
             has_started = each.client_urls or each.native_urls

@@ -22,13 +22,17 @@ def test_the_voters_are_listed_by_name_for_each_protocol():
 
 def test_local_addresses_are_listed_only_for_a_cluster_on_one_machine():
     local = "http://localhost:2379"
-    assert listed(member("a", local, host="127.0.0.1")) == [f"etcd API: {local}"]
+    assert listed(member("a", local, host="127.0.0.1"))[0] == f"etcd API: {local}"
     urls, missing = listed(
         member("a", local, "http://a:2379", native_urls=("tcp://127.0.0.1:2382",)),
         member("far", local),
     )
     assert urls == "etcd API: http://a:2379"
     assert "far" in missing
+
+
+def test_a_list_from_the_etcd_api_still_mentions_the_native_clients():
+    assert listed(member("a", "http://a:2379"))[1].startswith("native")
 
 
 def test_a_voter_that_has_not_started_is_named_by_its_id():

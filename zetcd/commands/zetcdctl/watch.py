@@ -25,7 +25,7 @@ from zetcd.commands.zetcdctl.cli import (
     raw_bytes,
     trailing_args,
 )
-from zetcd.commands.zetcdctl.exits import CtlError, Exit, bad_arguments
+from zetcd.commands.zetcdctl.exits import CtlError, Exit, bad_arguments, warn
 from zetcd.commands.zetcdctl.keys import key_range
 from zetcd.commands.zetcdctl.txn_syntax import invalid, split_line
 from zetcd.common.go_text import quote, text_bytes
@@ -34,6 +34,8 @@ from zetcd.messages.watch import WatchCreateRequest, WatchResponse
 
 #: How long to block on a single watch before polling stdin and the other watches.
 _POLL_SECONDS: Final = 0.05
+#: How many command timeouts in a row a watch must find itself disconnected before it says so.
+_CHECKS_BEFORE_WARNING: Final = 2
 _USAGE: Final = "watch command requires a key, either as an argument or in ETCDCTL_WATCH_KEY"
 
 
@@ -100,10 +102,24 @@ def watch(cli: Cli, **flags: Unpack[WatchFlags]) -> None:
     # Like etcdctl, treat everything after -- as the program, even if no key was given.
     watching = ActiveWatch(cli.client.open_watch(watch_create_request(flags)), program)
     try:
-        for response in watching.watch:
+        for response in _responses(cli, watching.watch):
             _handle(cli, watching, response)
     except WatchCompacted as error:
         raise _report_compacted(error) from error
+
+
+def _responses(cli: Cli, watch: Watch) -> Iterator[WatchResponse]:
+    """Yield the watch's responses, and warn once for each outage, because a removed member never comes back."""
+    checks_failed = 0
+    while not watch.is_closed:
+        if (response := watch.next(cli.flags.command_timeout)) is not None:
+            yield response
+        checks_failed = 0 if watch._stream.stream_id else checks_failed + 1
+        if checks_failed == _CHECKS_BEFORE_WARNING:
+            warn(
+                f"the watch is still reconnecting: {watch._stream.last_error}. If members were replaced, "
+                f"run it with their --endpoints and --rev {watch.next_revision}."
+            )
 
 
 def _report_compacted(error: WatchCompacted) -> CtlError:
