@@ -56,8 +56,8 @@ func (c *Client) Lead(
 	if work == nil {
 		return invalid("the function of Lead is nil")
 	}
+	t := term{client: c, name: name, options: options}
 	for failures := 0; ; failures++ {
-		t := term{client: c, name: name, options: options}
 		err := t.serve(ctx, work)
 		switch {
 		case t.isFinal:
@@ -88,7 +88,7 @@ func canPass(err error) bool {
 	return !errors.Is(err, ErrClosed) && (CanRetry(err) || MayHaveHappened(err) || isListed)
 }
 
-// term is one lease's campaign and, if it wins, its time as the leader.
+// term is the latest lease's campaign and, if it wins, its time as the leader.
 type term struct {
 	client  *Client
 	name    string
@@ -102,6 +102,12 @@ type term struct {
 func (t *term) serve(ctx context.Context, work func(context.Context, *Ownership) error) (err error) {
 	granting, cancel := context.WithTimeout(ctx, t.client.config.Timeout)
 	defer cancel()
+	// The key of a lease that an outage has left behind would block the election for another TTL.
+	if t.lease != nil && !t.lease.isGone.Load() {
+		if err := t.client.ensureRevoked(granting, t.lease.ID); err != nil {
+			return err
+		}
+	}
 	if t.lease, err = t.client.Lease(granting, t.options.TTL); err != nil {
 		return err
 	}
@@ -190,13 +196,13 @@ func (t *term) outlast(running context.Context) {
 	}
 }
 
-// resign revokes the lease, which deletes the key. If that fails, both expire.
+// resign revokes the lease, which deletes the key. If that fails, the next campaign tries again.
 func (t *term) resign() {
 	c := t.client
 	ctx, cancel := c.limited(context.Background())
 	defer cancel()
 	if err := t.lease.Close(ctx); err != nil {
-		c.config.Logger.Warn("resignation failed: the key stays until its lease expires", "election", t.name, "error", err)
+		c.config.Logger.Warn("resignation failed: the key stays for now", "election", t.name, "error", err)
 	}
 }
 

@@ -35,7 +35,9 @@ async def _serve_term[T](
     client: AsyncClient, candidacy: Candidacy, function: Callable[[Leadership], Awaitable[T]]
 ) -> asyncio.Future[T] | None:
     """Campaign once, and return the function's task if it has ended by itself."""
+    await client.run(candidacy.give_up_lease())
     session = await AsyncLeaseSession.open(client, candidacy.ttl)
+    candidacy.old_lease = session.lease_id
     try:
         election = AsyncElection(session, candidacy.name)
         await election.campaign(candidacy.value)

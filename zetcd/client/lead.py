@@ -44,7 +44,9 @@ def _campaign(
 ) -> tuple[LeaseSession, Leadership] | None:
     """Begin a term that ends with ``stack``, or return None if the campaign has failed for now."""
     try:
+        client.run(candidacy.give_up_lease())
         session = stack.enter_context(_lease(client, candidacy.ttl))
+        candidacy.old_lease = session.lease_id
         election = Election(session, candidacy.name)
         election.campaign(candidacy.value)
     except ZetcdError as error:

@@ -7,16 +7,20 @@ Invariants
 
 from __future__ import annotations
 
+import contextlib
 import threading
+from collections.abc import Generator
 from dataclasses import dataclass, field
 from typing import Final
 
 from zetcd.client.arguments import as_bytes, as_seconds
 from zetcd.client.log import logger
+from zetcd.client.recipe import Step, StepResult
 from zetcd.client.txn import create_revision
-from zetcd.common.scalars import Revision
-from zetcd.errors import Code, Compacted, InvalidArgument, RetryClass, ZetcdError
+from zetcd.common.scalars import LeaseID, Revision
+from zetcd.errors import Code, Compacted, InvalidArgument, LeaseNotFound, RetryClass, ZetcdError
 from zetcd.messages.kv import Compare
+from zetcd.messages.lease import LeaseRevokeRequest
 
 #: The default grace period, as a share of the TTL. A failover can use the rest after a renewal has timed out.
 _GRACE_SHARE: Final = 1 / 5
@@ -61,7 +65,16 @@ class Candidacy:
         if not 0 < self.grace < seconds / 2:
             limit = f"positive and less than half of the TTL ({seconds / 2:g})"
             raise InvalidArgument(field="grace", value=grace, limit=limit)
+        #: The lease of the previous campaign, or 0.
+        self.old_lease: LeaseID = 0
         self._has_warned = False
+
+    def give_up_lease(self) -> Generator[Step, StepResult]:
+        """Revoke a lease that an outage has left behind. Its key would block the election for another TTL."""
+        if self.old_lease:
+            with contextlib.suppress(LeaseNotFound):
+                yield LeaseRevokeRequest(self.old_lease)
+            self.old_lease = 0
 
     def begin_term(self, key: bytes, fencing_token: Revision) -> Leadership:
         self._has_warned = False

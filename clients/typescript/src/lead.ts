@@ -65,6 +65,8 @@ export class Candidate<Result> {
   readonly #life: AbortSignal;
   /** Number of attempts that have failed since the function last ran. */
   #failures = 0;
+  /** The lease of the latest campaign. */
+  #lease: Lease | undefined;
 
   constructor(context: Context, session: Session, name: Bytes, work: LeaderWork<Result>, options: LeadOptions) {
     const { value = "", ttl = TTL_SECONDS, grace, signal } = only("lead", options, ["value", "ttl", "grace", "signal"]);
@@ -102,13 +104,15 @@ export class Candidate<Result> {
   /** Campaigns with a new lease. Resolves to the function's outcome, or rejects with what prevented or canceled it. */
   async #attempt(): Promise<PromiseSettledResult<Result>> {
     const { client, settings } = this.#context;
-    const lease = await Lease.grant(this.#context, this.#ttl, { signal: this.#life });
+    // The key of a lease that an outage has left behind would block the election for another TTL.
+    await this.#lease?.revoke({ signal: this.#life });
+    const lease = (this.#lease = await Lease.grant(this.#context, this.#ttl, { signal: this.#life }));
     let leadership: Leadership | undefined;
     try {
       leadership = await client.campaign(this.#name, this.#value, { lease, signal: this.#life });
       return await this.#serve(lease, leadership);
     } finally {
-      // The key is deleted on its own, because a put may have detached it. What cannot be given up expires.
+      // The key is deleted on its own, because a put may have detached it.
       const signal = AbortSignal.timeout(Math.ceil(settings.timeout));
       await leadership?.release({ signal }).catch(() => undefined);
       await lease.revoke({ signal }).catch(() => undefined);

@@ -4,6 +4,7 @@ import contextlib
 import signal
 import subprocess
 import sys
+import time
 
 import pytest
 
@@ -16,6 +17,8 @@ from zetcd.client import Client
 from zetcd.errors import ZetcdError
 
 pytestmark = [pytest.mark.integration, pytest.mark.timeout(1800)]
+#: Longer than the TTL and an attempt to resign.
+OUTAGE_SECONDS = 22
 SOURCES = {
     "python": CLIENTS.parent / "examples/service.py",
     "go": CLIENTS / "go/examples/service/main.go",
@@ -94,6 +97,13 @@ class Services(contextlib.ExitStack):
         wait_until(lambda: self.terms()[1] not in (None, name), f"another leads after {name}")
 
 
+def assert_no_candidate_queues_behind_itself(cluster, since):
+    with Client(cluster.endpoints, timeout=PATIENCE_SECONDS) as client:
+        for revision in range(since, client.get("any").header.revision + 1):
+            names = [each.value for each in client.get_prefix("scheduler/", revision=revision).kvs]
+            assert len(names) == len(set(names))
+
+
 @pytest.mark.parametrize("name", SOURCES)
 def test_a_service_is_short(name):
     assert len(SOURCES[name].read_text().splitlines()) <= 60
@@ -129,6 +139,14 @@ def test_the_services_outlast_kills_a_partition_and_a_restore(programs, tmp_path
             proxies.isolate(nodes[leader].name)
             services.await_successor(leader)
             proxies.mend()
+
+        services.settle("outage")
+        since = services.attempt(lambda client: client.get("any").header.revision)
+        cluster.kill_all()
+        time.sleep(OUTAGE_SECONDS)
+        cluster.start_missing()
+        services.settle("after-the-outage")
+        assert_no_candidate_queues_behind_itself(cluster, since)
 
         for turn in range(3):
             services.settle(f"restore-{turn}")
