@@ -17,7 +17,9 @@ from zetcd.health.verdict import Finding, Step, Verdict, codes
 from zetcd.health.verdict.settings import DIFFERENT
 
 HIDDEN: Final = "HIDDEN"
-_ASK: Final = Step("To see what is hidden, run this on a member's machine:", "zetcd status")
+#: ``zetcdctl status`` of any release recognizes these steps by their words, and then asks again as its user.
+_ASK: Final = Step("To see the hidden addresses, run this on a member's machine:", "zetcd status")
+_ASK_SETTINGS: Final = Step("To see the settings, run this on a member's machine:", "zetcd status")
 _URL: Final = re.compile(r"""\b[a-z][a-z0-9+]{1,15}://[^\s,'"()]*[^\s,'"().:;]""")
 #: A run of the characters that a host and its port can have, without the punctuation that may end it.
 _WORD: Final = re.compile(r"[\w\[:][\w.:%\[\]-]*[\w\]]|\w")
@@ -38,16 +40,16 @@ def without_addresses(verdict: Verdict) -> Verdict:
 
 def has_hidden_text(verdict: Verdict) -> bool:
     """Return whether `without_addresses` has changed a finding."""
-    return any(_ASK in each.steps for each in verdict.findings)
+    return any(_ASK in each.steps or _ASK_SETTINGS in each.steps for each in verdict.findings)
 
 
 def _finding(finding: Finding, names: frozenset[str]) -> Finding:
     # Steps quote no errors, but they name files and settings, which look like domains.
     hide = partial(_text, names=names, has_domains=False)
     steps = tuple(Step(hide(each.text), hide(each.command)) for each in finding.steps)
-    has_settings = finding.code == codes.SETTINGS_DIFFER
-    text = f"{DIFFERENT}: {HIDDEN}." if has_settings else _text(finding.text, names)
-    shown = replace(finding, text=text, steps=steps)
+    if finding.code == codes.SETTINGS_DIFFER:
+        return replace(finding, text=f"{DIFFERENT}: {HIDDEN}.", steps=(*steps, _ASK_SETTINGS))
+    shown = replace(finding, text=_text(finding.text, names), steps=steps)
     return finding if shown == finding else replace(shown, steps=(*steps, _ASK))
 
 

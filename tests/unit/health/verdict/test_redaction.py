@@ -14,7 +14,7 @@ from zetcd.health.verdict import (
     Verdict,
     Writes,
 )
-from zetcd.health.verdict.redaction import without_addresses
+from zetcd.health.verdict.redaction import has_hidden_text, without_addresses
 
 URLS = ("https://db1.example.org:2380",)
 
@@ -62,6 +62,13 @@ def test_an_address_is_hidden_wherever_it_stands(address, text):
     assert finding.steps[-1].command == "zetcd status"
     assert (member.peer_urls, member.configured_urls) == ((), ())
     assert (member.name, member.state) == ("db1.example.org", MemberState.MISSING)
+
+
+def test_hidden_addresses_are_marked_with_the_step_that_earlier_releases_send_and_look_for():
+    verdict = shown("No response from 10.0.0.1.")
+    step = Step("To see the hidden addresses, run this on a member's machine:", "zetcd status")
+    assert verdict.findings[0].steps == (step,)
+    assert has_hidden_text(verdict)
 
 
 def test_a_command_loses_its_addresses():
