@@ -35,7 +35,7 @@ class Durations(NamedTuple):
         if self == earlier:
             return Durations()
         counts = tuple(a - b for a, b in zip_longest(self.counts, earlier.counts, fillvalue=0))
-        if min(counts, default=0) < 0:
+        if not any(counts) or min(counts) < 0:
             return Durations()
         return Durations(self.bounds, counts, max(0.0, self.seconds - earlier.seconds))
 

@@ -34,6 +34,10 @@ _CORE_SHARE: Final = 0.15
 #: The share of a write's turns on a member that a round trip needs too.
 _RAFT_SHARE: Final = 2 / 7
 _THROTTLED_MIN: Final = 0.1
+#: With this many reads open at once, a round is nearly always in flight.
+_OVERLAPPING: Final = 2
+#: A quorum of this size confirms a follower's read without a further round trip.
+_LEADER_AND_FOLLOWER: Final = 2
 #: A flood has this many calls open at once, or keeps a member's processes running for this share of the time.
 _FLOOD_CALLS: Final = 8
 _FLOOD_RUNNING: Final = 0.7
@@ -155,6 +159,7 @@ def slow_call_findings(roster: Roster) -> Iterator[Finding]:
 def _cause_of(calls: _Calls) -> _Cause | None:
     return (
         _disk_or_network(calls, max(_MOST, calls.worst(lambda each: each.core_ms)[0] / calls.ms))
+        or _distant_reads(calls)
         or _quota(calls)
         or _flood(calls)
         or _large_reads(calls)
@@ -201,6 +206,16 @@ def _distance(calls: _Calls, far: MemberHealth) -> _Cause:
         f"{calls.link(far).best_ms} ms: nothing is wrong if they are that far apart, and otherwise check their link"
     )
     return _Cause(codes.CALLS_SLOW_DISTANCE, text, (far, calls.leader))
+
+
+def _distant_reads(calls: _Calls) -> _Cause | None:
+    """Blame distance for reads that overlap, because each waits for the round before its own too."""
+    if calls.is_write or calls.is_large or calls.load(calls.member).open_reads < _OVERLAPPING:
+        return None
+    network_ms, far = calls.crossed(lambda each: calls.link(each).best_ms)
+    if calls.member != calls.leader and calls.roster.quorum <= _LEADER_AND_FOLLOWER:
+        network_ms, far = calls.link(calls.member).best_ms, calls.member
+    return _distance(calls, far) if 2 * network_ms >= 1.5 * _MOST * calls.ms else None
 
 
 def _unsteady_network(calls: _Calls) -> _Cause | None:

@@ -255,9 +255,28 @@ def test_distance_does_not_hide_a_flood():
     assert named(period, period) == [("calls-slow-writes", "123")]
 
 
+@pytest.mark.parametrize("wait", [0.1, 1.5])
+@pytest.mark.parametrize(
+    ("read_ms", "code"), [(165, "calls-slow-distance"), (600, "calls-slow-reads")]
+)
+@pytest.mark.parametrize("place", [0, 1])
+def test_two_round_trips_for_each_of_many_reads_are_no_flood(place, read_ms, code, wait):
+    period = [IDLE, FAR, FAR]
+    period[place] = replace(period[place], reads={read_ms: 22_000}, run=1.2, wait=wait, turns=9000)
+    assert [each for each, _ in named(period, period, period)] == [code]
+
+
 def test_a_member_that_reports_no_waits_is_not_blamed():
     period = (WAITS, SLOW_DISK, SLOW_DISK)
     assert named(period, period, period, old=(2,)) == [("calls-slow", "")]
+
+
+@pytest.mark.parametrize("syncs", [{}, {3: 10}])
+def test_a_process_may_be_missing_from_a_reading(syncs):
+    readings = Readings()
+    readings.add(Reading(0.0, syncs=durations(METRICS["syncs"], [syncs])))
+    readings.add(Reading(10.0))
+    assert readings.waits().load.disk_ms == 0
 
 
 def test_the_overview_has_the_percentiles_and_the_mean_waits_of_a_minute():
