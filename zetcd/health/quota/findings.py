@@ -197,7 +197,7 @@ def _recovery(member: MemberHealth, space: StoreSpace, roster: Roster) -> tuple[
     elif _compaction_frees_space(member, space):
         steps += [_compaction("Compaction will free up space. Discard"), _retention(space)]
     else:
-        steps.append(Step(f"Live keys take up most of the store. {_DELETE.text}"))
+        steps.append(Step(f"Live keys take up most of the quota. {_DELETE.text}"))
         if _is_worth_compacting(member, space):
             steps.append(_compaction("To free a little space, discard"))
     if percent_used(member) <= 100 - 2 * _RECLAIMABLE_PERCENT_MIN:

@@ -19,7 +19,9 @@ from zetcd.health.verdict.settings import DIFFERENT
 HIDDEN: Final = "HIDDEN"
 #: ``zetcdctl status`` of any release recognizes these steps by their words, and then asks again as its user.
 _ASK: Final = Step("To see the hidden addresses, run this on a member's machine:", "zetcd status")
-_ASK_SETTINGS: Final = Step("To see the settings, run this on a member's machine:", "zetcd status")
+_ASK_SETTINGS: Final = Step(
+    "To see the settings, add --user, or run this on a member's machine:", "zetcd status"
+)
 _URL: Final = re.compile(r"""\b[a-z][a-z0-9+]{1,15}://[^\s,'"()]*[^\s,'"().:;]""")
 #: A run of the characters that a host and its port can have, without the punctuation that may end it.
 _WORD: Final = re.compile(r"[\w\[:][\w.:%\[\]-]*[\w\]]|\w")

@@ -28,7 +28,8 @@ def setting_findings(roster: Roster) -> Iterator[Finding]:
         for member, condition in conditions.items()
         if condition.settings is not None
     }
-    names = sorted({name for each in known.values() for name in each})
+    # The sections come last, because some of their defaults follow from a top-level setting.
+    names = sorted({name for each in known.values() for name in each}, key=lambda x: ("." in x, x))
     if differences := [text for name in names if (text := _difference(name, known))]:
         text = f"{DIFFERENT}: {'; '.join(differences)}."
         step = Step(
@@ -40,7 +41,10 @@ def setting_findings(roster: Roster) -> Iterator[Finding]:
         text = (
             f"The configuration file on {join_names(changed)} has changed since the member started."
         )
-        step = Step(f"A change takes effect when the member restarts. {_HOW}")
+        step = Step(
+            "The member reads it at its next start, which fails if the file is invalid, so run "
+            f"`zetcd config check` on it first. {_HOW}"
+        )
         ids = tuple(each.id for each in changed)
         yield Finding(codes.CONFIGURATION_CHANGED, Severity.NOTE, text, (step,), ids)
 

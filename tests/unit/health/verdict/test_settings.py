@@ -38,6 +38,7 @@ def test_each_setting_that_differs_is_named_with_each_value():
         assert words in finding.text
     assert finding.text.count("on m1 and m3") == 2
     assert "max-txn-ops" not in finding.text
+    assert finding.text.index("quota-backend-bytes") < finding.text.index("gateway.sessions-max")
 
 
 @pytest.mark.parametrize(
