@@ -24,7 +24,7 @@ from zetcd.common.scalars import Index, NodeID, Revision
 from zetcd.common.version import LOG_VERSION, LOG_VERSION_DIGEST
 from zetcd.core.apply import tables
 from zetcd.core.apply.alarms import Alarms, load_alarms
-from zetcd.core.apply.auth_tables import AuthTables, WritableAuthTables
+from zetcd.core.apply.auth_tables import AuthTables, RoleUsers, WritableAuthTables
 from zetcd.core.apply.batch_execution import FENCED_BODIES, RESPONSE_DISCARDED, BatchExecution
 from zetcd.core.apply.cluster_version import StoredVersion
 from zetcd.core.apply.effects import HashingTransaction
@@ -120,6 +120,7 @@ class Applier:
         #: The compact revision used by the most recent compaction step in this process.
         self._removing_revision: Revision = 0
         self.recent_changes = RecentChanges()
+        self._role_users = RoleUsers()
         with backend.read() as transaction:
             #: The store's applied index and revisions. Read-only outside this class.
             self.state: StoreState = load_state(transaction)
@@ -253,6 +254,7 @@ class Applier:
                 self.permissions,
                 output,
                 limits=self._limits,
+                role_users=self._role_users,
                 alarms=self.alarms,
                 fences=self.fences,
                 version=self.version,
@@ -404,6 +406,7 @@ class Applier:
                 self.permissions.revision,
             )
             assert AuthTables(transaction).usages() == self._limits.stored_usage()
+            self._role_users.check(AuthTables(transaction))
             stored = [
                 (
                     lease.id,

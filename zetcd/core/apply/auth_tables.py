@@ -139,24 +139,79 @@ class AuthTables:
         return uses
 
 
+class RoleUsers:
+    """Remembers who has each role, so that only the first deletion of a role reads all users.
+
+    Invariant: ``names`` is None or matches the table, as long as every `WritableAuthTables` that changes a user is
+    given this object.
+    """
+
+    def __init__(self) -> None:
+        #: The names of each role's users. No set is empty.
+        self.names: dict[str, set[str]] | None = None
+
+    def add(self, user: User) -> None:
+        if self.names is not None:
+            for role in user.roles:
+                self.names.setdefault(role, set()).add(user.name)
+
+    def remove(self, user: User) -> None:
+        if self.names is not None:
+            # An imported user can list a role twice.
+            for role in dict.fromkeys(user.roles):
+                self.names[role].remove(user.name)
+                if not self.names[role]:
+                    del self.names[role]
+
+    def check(self, tables: AuthTables) -> None:
+        """Assert the invariant."""
+        if self.names is not None:
+            known = {(role, name) for role, names in self.names.items() for name in names}
+            assert known == {(role, user.name) for user in tables.users() for role in user.roles}
+            assert all(self.names.values())
+
+
 class WritableAuthTables(AuthTables):
     """Provides write access to users and roles. Implements `zetcd.core.auth.users.WritableAuthRecords`."""
 
-    def __init__(self, transaction: WriteTransaction, slicer: Slicer | None = None) -> None:
+    def __init__(
+        self,
+        transaction: WriteTransaction,
+        slicer: Slicer | None = None,
+        role_users: RoleUsers | None = None,
+    ) -> None:
         """Wrap ``transaction``. Each user that is read or written counts as one unit of work for ``slicer``."""
         super().__init__(transaction)
         self._table = transaction.table(Table.AUTH)
         self._slicer = slicer or Slicer()
+        self._role_users = role_users or RoleUsers()
 
     def users(self, first: str = "") -> Iterator[User]:
         for user in super().users(first):
             self._slicer.record_work(1)
             yield user
 
+    def users_with(self, role: str) -> list[User]:
+        known = self._role_users
+        if known.names is None:
+            known.names = {}
+            for each in self.users():
+                known.add(each)
+        users: list[User] = []
+        for name in sorted(known.names.get(role, ())):
+            user = self.user(name)
+            if user is None:
+                raise self._table.damaged("a user is missing")
+            users.append(user)
+            self._slicer.record_work(1)
+        return users
+
     def save_state(self, state: AuthState) -> None:
         self._table.put(_STATE_KEY, encode(state))
 
     def save_user(self, user: User) -> None:
+        self._forget_roles_of(user.name)
+        self._role_users.add(user)
         self._table.put(_USER + user.name.encode(), encode(user))
         self._slicer.record_work(1)
 
@@ -164,7 +219,12 @@ class WritableAuthTables(AuthTables):
         self._table.put(_ROLE + role.name.encode(), encode(role))
 
     def delete_user(self, name: str) -> None:
+        self._forget_roles_of(name)
         self._table.delete(_USER + name.encode())
+
+    def _forget_roles_of(self, name: str) -> None:
+        if self._role_users.names and (user := self.user(name)) is not None:
+            self._role_users.remove(user)
 
     def delete_role(self, name: str) -> None:
         self._table.delete(_ROLE + name.encode())

@@ -16,7 +16,7 @@ from zetcd.common.scalars import Index, LeaseID, NodeID, Revision, Term
 from zetcd.common.version import LOG_VERSION_FENCES
 from zetcd.core.apply import standby, tables
 from zetcd.core.apply.alarms import Alarms, check_alarm
-from zetcd.core.apply.auth_tables import WritableAuthTables
+from zetcd.core.apply.auth_tables import RoleUsers, WritableAuthTables
 from zetcd.core.apply.cluster_version import StoredVersion
 from zetcd.core.apply.fences import BELOW_FLOOR, FENCED, Fences
 from zetcd.core.apply.limits import Limits
@@ -185,6 +185,7 @@ class BatchExecution:
         output: ApplyOutput,
         *,
         limits: Limits,
+        role_users: RoleUsers,
         alarms: Alarms,
         fences: Fences,
         version: StoredVersion,
@@ -202,6 +203,7 @@ class BatchExecution:
         self._lessor = lessor
         self._permissions = permissions
         self._limits = limits
+        self._role_users = role_users
         self._output = output
         self._writer = writer
         self._writer.usage = limits.usage
@@ -529,6 +531,7 @@ class BatchExecution:
             alarms=self._alarms,
             version=self._version,
             members=self._members,
+            role_users=self._role_users,
             output=self._output,
             end_revision=self._end_revision,
             remove_lease=self._remove_lease,
@@ -548,7 +551,7 @@ class BatchExecution:
 
     def _auth_change(self, proposal: Proposal) -> bytes:
         request = cast(AuthChange, proposal)
-        stored = WritableAuthTables(self._transaction, self._writer.slicer)
+        stored = WritableAuthTables(self._transaction, self._writer.slicer, self._role_users)
         before = stored.state()
         change(stored, request)
         if stored.state() != before:

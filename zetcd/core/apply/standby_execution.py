@@ -10,7 +10,7 @@ from zetcd.common.scalars import Index, LeaseID, NodeID, Term
 from zetcd.common.version import LOG_VERSION_STANDBY
 from zetcd.core.apply import standby
 from zetcd.core.apply.alarms import Alarms
-from zetcd.core.apply.auth_tables import WritableAuthTables
+from zetcd.core.apply.auth_tables import RoleUsers, WritableAuthTables
 from zetcd.core.apply.cluster_version import StoredVersion
 from zetcd.core.apply.output import ApplyOutput
 from zetcd.core.lease import Lessor
@@ -46,6 +46,7 @@ class StandbyExecution:
         alarms: Alarms,
         version: StoredVersion,
         members: dict[NodeID, Member],
+        role_users: RoleUsers,
         output: ApplyOutput,
         end_revision: Callable[[], None],
         remove_lease: Callable[[LeaseID], None],
@@ -59,6 +60,7 @@ class StandbyExecution:
         self._alarms = alarms
         self._version = version
         self._members = members
+        self._role_users = role_users
         self._output = output
         self._end_revision = end_revision
         self._remove_lease = remove_lease
@@ -104,7 +106,7 @@ class StandbyExecution:
                 self._remove_lease(lease_id)
 
     def _replay_users(self, users: ReplayedUsers) -> None:
-        stored = WritableAuthTables(self._transaction, self._writer.slicer)
+        stored = WritableAuthTables(self._transaction, self._writer.slicer, self._role_users)
         standby.replay_users(stored, users)
         self._reload_auth(stored)
         self._output.has_replayed_users = True

@@ -56,6 +56,10 @@ NAME_BYTES_MAX: Final = 510
 class WritableAuthRecords(AuthRecords, Protocol):
     """Provides write access to users and roles within a transaction."""
 
+    def users_with(self, role: str) -> list[User]:
+        """Return the users who have ``role``, in name order."""
+        ...
+
     def save_state(self, state: AuthState) -> None:
         """Store the `AuthState`."""
 
@@ -222,7 +226,7 @@ def _delete_role(records: WritableAuthRecords, request: Message) -> None:
         raise InvalidAuthMgmt
     _role(records, name)
     records.delete_role(name)
-    for user in [each for each in records.users() if name in each.roles]:
+    for user in records.users_with(name):
         _remove_role(records, user, name)
     bump_auth_revision(records)
 

@@ -6,6 +6,7 @@ from tests.doubles.backend import MemoryBackend
 from tests.unit.core.auth.cast import READ
 from zetcd.core.apply.auth_tables import (
     AuthTables,
+    RoleUsers,
     StoredUsage,
     WritableAuthTables,
     record_name,
@@ -65,3 +66,16 @@ def test_reports_show_names_and_no_secrets() -> None:
             "authentication: on at revision 9",
             "user al: roles ra, rb, password set at revision 7",
         ]
+
+
+def test_the_users_of_a_role_follow_every_change_in_the_order_of_the_table() -> None:
+    known = RoleUsers()
+    tables = WritableAuthTables(MemoryBackend().write(), role_users=known)
+    assert tables.users_with("ra") == []
+    for name in ("\U0001f600", "\uffff", "é", "b", "a"):
+        tables.save_user(User(name, roles=("ra", "ra", "rb")))
+    tables.save_user(User("b", roles=("rb",)))
+    tables.delete_user("a")
+    assert [each.name for each in tables.users_with("ra")] == ["é", "\uffff", "\U0001f600"]
+    assert tables.users_with("rb") == list(tables.users())
+    known.check(tables)

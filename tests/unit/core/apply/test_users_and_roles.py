@@ -4,6 +4,7 @@ from __future__ import annotations
 
 from collections.abc import Iterable
 from pathlib import Path
+from random import Random
 
 import pytest
 
@@ -30,6 +31,8 @@ from zetcd.messages.auth import (
     AuthEnableRequest,
     Caller,
     Permission,
+    RoleAddRequest,
+    RoleDeleteRequest,
     RoleGrantPermissionRequest,
     RoleRevokePermissionRequest,
     UserAddRequest,
@@ -339,3 +342,42 @@ def test_a_key_that_joins_a_lease_counts_at_once(machine: Machine) -> None:
     assert asked(machine, "al", [LeaseKeepAliveRequest(3)]) == [0]
     assert outcome(machine, "root", PutRequest(b"bar", lease=3)) == 0
     assert asked(machine, "al", [LeaseKeepAliveRequest(3)]) == [PermissionDenied.number]
+
+
+def users_of(machine: Machine):
+    with machine.backend.read() as transaction:
+        return list(AuthTables(transaction).users())
+
+
+def work_of_deleting_roles(count: int) -> int:
+    """Give ``count`` users a role each, and return how many users the deletions read or write."""
+    machine, work = Machine(slice_keys=1), []
+    names = [f"n{number}" for number in range(count)]
+    for name in names:
+        machine.ask(UserAddRequest(name), RoleAddRequest(name), UserGrantRoleRequest(name, name))
+    for name in names:
+        entry = machine.entry(RoleDeleteRequest(name), UserAddRequest(f"new {name}"))
+        machine.applier.apply_entries([entry], 0.0, lambda: work.append(1) or 0.0)
+    assert not any(user.roles for user in users_of(machine))
+    return len(work)
+
+
+def test_deleting_roles_takes_work_in_proportion_to_their_number() -> None:
+    assert 100 <= work_of_deleting_roles(100) <= 11 * work_of_deleting_roles(10)
+
+
+def test_a_restart_does_not_change_what_the_deletion_of_a_role_does() -> None:
+    running, restarted, rng = Machine(), Machine(), Random(1)
+    for _ in range(600):
+        user, role = rng.choice("abé"), rng.choice(["r", "s", "root"])
+        request = rng.choice(
+            [
+                *(UserAddRequest(user), RoleAddRequest(role), UserGrantRoleRequest(user, role)) * 3,
+                UserRevokeRoleRequest(user, role),
+                UserDeleteRequest(user),
+                RoleDeleteRequest(role),
+            ]
+        )
+        restarted.restart()
+        assert running.ask(request) == restarted.ask(request)
+        assert users_of(running) == users_of(restarted)
