@@ -2,13 +2,14 @@
 
 from __future__ import annotations
 
-from collections.abc import Iterator
+from collections.abc import Iterator, Sequence
 from typing import Final
 
-from zetcd.common.scalars import Revision
+from zetcd.common.scalars import ChangeID, Revision
 from zetcd.core.mvcc.backend import Backend, ReadTransaction
-from zetcd.core.mvcc.past_changes import read_part, read_past_changes
+from zetcd.core.mvcc.past_changes import find_changes, read_part, read_past_changes
 from zetcd.core.mvcc.view import View
+from zetcd.core.watch.watcher import KeyRange
 from zetcd.messages.kv import Event, KeyValue
 from zetcd.messages.node import RevisionEvents
 
@@ -42,7 +43,9 @@ class StoredRevisions:
         """The revision of the most recent compaction. Zero or negative if the store has never been compacted."""
         return self._view().state.compact_revision
 
-    def events(self, from_revision: Revision, to_revision: Revision) -> Iterator[RevisionEvents]:
+    def events(
+        self, from_revision: Revision, to_revision: Revision, only: Sequence[ChangeID] | None = None
+    ) -> Iterator[RevisionEvents]:
         """Yield each revision in [from_revision, to_revision] that contains changes, in ascending order."""
         position, last = from_revision, min(to_revision, self.current_revision)
         while position <= last:
@@ -53,6 +56,7 @@ class StoredRevisions:
                 bytes_max=_SLICE_BYTES_MAX,
                 large_events=_LARGE_EVENTS,
                 large_bytes=_LARGE_BYTES,
+                only=only,
             )
             for item in revisions:
                 if item.revision > last:
@@ -60,6 +64,13 @@ class StoredRevisions:
                 yield item
                 if not item.events:
                     return
+
+    def changes(
+        self, key_range: KeyRange, first: Revision, last: Revision, count_max: int
+    ) -> list[ChangeID] | None:
+        """Look up a range's changes in the index."""
+        key, end = key_range
+        return find_changes(self._view(), key, end, first, last, count_max=count_max)
 
     def part(self, revision: Revision, first: int) -> tuple[list[Event], int | None]:
         """Return a slice of the events in a large revision, along with the position to resume from."""

@@ -13,6 +13,8 @@ Term = int
 Index = int
 #: The main component of an MVCC revision.
 Revision = int
+#: The revision and the sub-revision of one change to a key.
+ChangeID = tuple[int, int]
 #: A 64-bit member id, where 0 means no member.
 NodeID = Annotated[int, UNSIGNED]
 #: A signed 64-bit lease id, where 0 means no lease.

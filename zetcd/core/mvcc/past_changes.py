@@ -3,12 +3,21 @@
 from __future__ import annotations
 
 import sys
-from collections.abc import Iterator
+from bisect import bisect_left
+from collections.abc import Iterator, Sequence
 from typing import NamedTuple
 
-from zetcd.common.scalars import Revision
+from zetcd.common.scalars import ChangeID, Revision
+from zetcd.core.mvcc.index_key import index_key, scan_bounds
 from zetcd.core.mvcc.record import event_of
-from zetcd.core.mvcc.revision import pack_key, unpack_key
+from zetcd.core.mvcc.revision import (
+    MAIN_MAX,
+    SUB_MAX,
+    entry_bound,
+    pack_key,
+    unpack_entry,
+    unpack_key,
+)
 from zetcd.core.mvcc.view import View
 from zetcd.errors import Compacted
 from zetcd.messages.kv import Event
@@ -23,7 +32,7 @@ class ChangesSlice(NamedTuple):
     next_revision: Revision
 
 
-def read_past_changes(
+def read_past_changes(  # noqa: PLR0913 - four of them are limits
     view: View,
     start_revision: Revision,
     *,
@@ -31,6 +40,7 @@ def read_past_changes(
     bytes_max: int,
     large_events: int = sys.maxsize,
     large_bytes: int = sys.maxsize,
+    only: Sequence[ChangeID] | None = None,
 ) -> ChangesSlice:
     """Return a slice of changes starting at ``start_revision``, without splitting any revision.
 
@@ -45,6 +55,7 @@ def read_past_changes(
         large_events: A revision with more than this many events is returned with an empty event list, and ends the
             slice.
         large_bytes: Like ``large_events``, but applies if a revision reaches this many bytes before its last event.
+        only: The changes to read, in ascending order. By default, all changes are read.
 
     Raises:
         Compacted: ``start_revision`` is before the compact revision.
@@ -56,7 +67,10 @@ def read_past_changes(
     events: list[Event] = []
     total = before = 0
     open_revision = start_revision
-    records = _records(view, max(start_revision, 0), 0, state.current_revision)
+    if only is None:
+        records = _records(view, max(start_revision, 0), 0, state.current_revision)
+    else:
+        records = _listed_records(view, only[bisect_left(only, (start_revision, 0)) :])
     for events_count, (main, _, record) in enumerate(records):
         if main != open_revision:
             if events:
@@ -89,6 +103,42 @@ def read_part(
         events.append(event_of(revision, record))
         total += len(record)
     return events, None
+
+
+def find_changes(
+    view: View, key: bytes, range_end: bytes, first: Revision, last: Revision, *, count_max: int
+) -> list[ChangeID] | None:
+    """Look up the changes to a range in the revisions [first, last]. Long keys beside the range may be included.
+
+    Return None if the range has more than ``count_max`` keys, including deleted ones, or more than that many changes.
+    """
+    places = [index_key(key)]
+    if range_end:
+        start, stop = scan_bounds(key, range_end)
+        newest = view.index.first_items(start, stop, count_max + 1)
+        if len(newest) > count_max:
+            return None
+        places = [place for place, entry in newest if entry < entry_bound(first - 1)]
+    found: list[ChangeID] = []
+    for place in places:
+        for entry in view.index.values_from(place, entry_bound(last), count_max + 1 - len(found)):
+            head = unpack_entry(entry)
+            if MAIN_MAX - head[0] < first:
+                break
+            found.append((MAIN_MAX - head[0], SUB_MAX - head[1]))
+        if len(found) > count_max:
+            return None
+    return found
+
+
+def _listed_records(
+    view: View, changes: Sequence[ChangeID]
+) -> Iterator[tuple[Revision, int, bytes]]:
+    for main, sub in changes:
+        record = view.rev.get(pack_key(main, sub))
+        if record is None:
+            raise view.index.damaged("an index entry refers to a missing record")
+        yield main, sub, record
 
 
 def _records(

@@ -3,6 +3,9 @@
 Streams are served in round-robin order, as are the watchers within each stream. Each round reads a window of revisions
 that starts at the next watcher's position, and all watchers within that window share the read. As a result, even a
 stream with thousands of lagging watchers delays another stream by only one round.
+
+If the watchers are far behind and their keys have changed little, the round looks up those changes in the store's index
+and reads nothing else. Otherwise, each of many groups of watchers would read the whole history again.
 """
 
 from __future__ import annotations
@@ -10,7 +13,7 @@ from __future__ import annotations
 from itertools import islice
 from typing import TYPE_CHECKING
 
-from zetcd.common.scalars import Revision
+from zetcd.common.scalars import ChangeID, Revision
 from zetcd.core.watch.collection import collect, flush, is_complete
 from zetcd.core.watch.dispatch import SpanComposer, matches, revision_bytes
 from zetcd.core.watch.request import cancel_compacted
@@ -27,6 +30,10 @@ if TYPE_CHECKING:
 SCAN_FACTOR = 4
 #: While responses are shortened, a round reads this many times their size, because not every event matches.
 _READ_FACTOR = 8
+#: The maximum number of keys, and of changes, that a round looks up for one watched range.
+LOOKUP_MAX = 16
+#: The index is used only if the revisions outnumber its rows by this factor.
+_LOOKUP_GAIN_MIN = 2
 
 
 def catch_up(hub: Hub, now: float) -> None:
@@ -115,7 +122,7 @@ def _serve(hub: Hub, chosen: list[Watcher], first: Revision) -> None:
     """Read one window of revisions, and collect each chosen watcher's matching events."""
     share_bytes = min([watcher.stream.session.gateway.share_bytes() for watcher in chosen])
     bytes_max = min(hub.options.sync_bytes_max, max(1, share_bytes // 2))
-    revisions, reached = _read(hub, first, _READ_FACTOR * bytes_max)
+    revisions, reached = _read(hub, chosen, first, _READ_FACTOR * bytes_max)
     if reached < first:
         for watcher in chosen:
             if watcher.next_revision == first and watcher.is_in_stream:
@@ -171,16 +178,18 @@ def _serve(hub: Hub, chosen: list[Watcher], first: Revision) -> None:
             hub.large.begin(watcher)
 
 
-def _read(hub: Hub, first: Revision, bytes_max: int) -> tuple[list[RevisionEvents], Revision]:
+def _read(
+    hub: Hub, chosen: list[Watcher], first: Revision, bytes_max: int
+) -> tuple[list[RevisionEvents], Revision]:
     """Read one round's revisions, starting at ``first``. Return them along with the last revision covered.
 
     Reading stops before a revision that is too large to read at once.
     """
     options = hub.options
-    last = min(first + options.sync_revisions_max - 1, hub.history.current_revision)
+    only, last = _look_up(hub, chosen, first)
     revisions: list[RevisionEvents] = []
     size = 0
-    for item in hub.history.events(first, last):
+    for item in hub.history.events(first, last, only):
         if not item.events:
             return revisions, item.revision - 1
         revisions.append(item)
@@ -188,3 +197,28 @@ def _read(hub: Hub, first: Revision, bytes_max: int) -> tuple[list[RevisionEvent
         if size >= min(bytes_max, options.sync_bytes_max):
             return revisions, item.revision
     return revisions, last
+
+
+def _look_up(
+    hub: Hub, chosen: list[Watcher], first: Revision
+) -> tuple[list[ChangeID] | None, Revision]:
+    """Return the changes that a round has to read, or None for all, and the last revision that it covers."""
+    revisions_max, last = hub.options.sync_revisions_max, hub.history.current_revision
+    window_last = min(first + revisions_max - 1, last)
+    ranges = dict.fromkeys([watcher.key_range for watcher in chosen])
+    found: list[ChangeID] = []
+    for done, key_range in enumerate(ranges):
+        rows_expected = len(ranges) * (1 + len(found) // max(done, 1))
+        while last - first >= max(revisions_max, _LOOKUP_GAIN_MIN * rows_expected):
+            changes = hub.history.changes(key_range, first, last, LOOKUP_MAX)
+            if changes is not None:
+                found += changes
+                break
+            # A shorter span of revisions may have few enough changes.
+            last = (first + last) // 2
+        else:
+            return None, window_last
+    only = sorted(set(found))
+    if len(only) > revisions_max:
+        last = min(last, only[revisions_max - 1][0])
+    return [change for change in only if change[0] <= last], last

@@ -7,10 +7,11 @@ the end of the iteration.
 
 from __future__ import annotations
 
-from collections.abc import Iterator
+from collections.abc import Iterator, Sequence
 from typing import Protocol
 
-from zetcd.common.scalars import Revision
+from zetcd.common.scalars import ChangeID, Revision
+from zetcd.core.watch.watcher import KeyRange
 from zetcd.messages.kv import Event, KeyValue
 from zetcd.messages.node import RevisionEvents
 
@@ -28,11 +29,23 @@ class PastRevisions(Protocol):
         """The latest compaction revision, or 0 if there is none. The history is complete from this revision onward."""
         ...
 
-    def events(self, from_revision: Revision, to_revision: Revision) -> Iterator[RevisionEvents]:
+    def events(
+        self, from_revision: Revision, to_revision: Revision, only: Sequence[ChangeID] | None = None
+    ) -> Iterator[RevisionEvents]:
         """Yield each revision in [from_revision, to_revision] with all of its events, in ascending order.
 
         The iterator is lazy because the hub stops once it has read enough data. ``from_revision`` must not have been
         compacted. If a revision is too large to read at once, it is yielded with no events and the iteration ends.
+        If ``only`` is given, in ascending order, all other changes are left out.
+        """
+        ...
+
+    def changes(
+        self, key_range: KeyRange, first: Revision, last: Revision, count_max: int
+    ) -> list[ChangeID] | None:
+        """Return a list that includes all of a range's changes in [first, last], without reading the revisions.
+
+        Return None if the range has more than ``count_max`` keys or changes.
         """
         ...
 

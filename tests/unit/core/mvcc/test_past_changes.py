@@ -5,7 +5,7 @@ from __future__ import annotations
 import pytest
 
 from tests.unit.core.mvcc.small_store import SmallStore
-from zetcd.core.mvcc.past_changes import read_past_changes
+from zetcd.core.mvcc.past_changes import find_changes, read_past_changes
 from zetcd.errors import Compacted
 from zetcd.messages.kv import EventType
 
@@ -51,3 +51,22 @@ def test_the_compact_revision_itself_can_be_read(store: SmallStore) -> None:
         assert len(found.revisions[0].events) == 2
         with pytest.raises(Compacted):
             read_past_changes(view, 3, events_max=99, bytes_max=1000)
+
+
+def test_the_index_finds_deletions_at_the_compact_revision(store: SmallStore) -> None:
+    store.compact(4)
+    with store.view() as view:
+        assert find_changes(view, b"b", b"", 4, 5, count_max=9) == [(4, 1)]
+        assert find_changes(view, b"a", b"z", 4, 5, count_max=9) == [(5, 0), (4, 0), (4, 1)]
+        found = read_past_changes(view, 4, events_max=9, bytes_max=1000, only=[(4, 1)])
+    [(event,)] = [each.events for each in found.revisions]
+    assert (event.type, event.kv.key) == (EventType.DELETE, b"b")
+
+
+def test_the_index_finds_long_keys() -> None:
+    store, key = SmallStore(), b"k" * 600
+    store.put(key, b"")
+    store.put(b"z", b"")
+    with store.view() as view:
+        for range_end in (b"", key + b"\0"):
+            assert find_changes(view, key, range_end, 1, 3, count_max=9) == [(2, 0)]

@@ -32,19 +32,44 @@ class MemoryStore:
         self.history: list[RevisionEvents] = []
         self.live: dict[bytes, KeyValue] = {}
         self.reads_count = 0
+        #: The number of events that have been read, and of ranges that have been looked up.
+        self.work = 0
         #: Number of events per part. A revision with more events than this is considered large.
         self.part_events = 4_096
         self.parts_read = 0
+        #: Whether to treat every range as too wide for a lookup in the index.
+        self.has_many_keys = False
 
-    def events(self, from_revision: Revision, to_revision: Revision) -> Iterator[RevisionEvents]:
+    def events(self, from_revision, to_revision, only=None) -> Iterator[RevisionEvents]:
         assert from_revision >= self.compact_revision, "read of a compacted revision"
         self.reads_count += 1
         for item in self.history:
             if from_revision <= item.revision <= to_revision:
-                if len(item.events) > self.part_events:
+                events = tuple(
+                    event
+                    for sub, event in enumerate(item.events)
+                    if only is None or (item.revision, sub) in only
+                )
+                if len(events) > self.part_events:
                     yield RevisionEvents(item.revision, ())
                     return
-                yield item
+                if events:
+                    self.work += len(events)
+                    yield RevisionEvents(item.revision, events)
+
+    def changes(self, key_range, first, last, count_max):
+        assert first >= self.compact_revision, "read of a compacted revision"
+        self.work += 1
+        if self.has_many_keys:
+            return None
+        keys = {
+            (item.revision, sub): event.kv.key
+            for item in self.history
+            for sub, event in enumerate(item.events)
+            if key_range.contains(event.kv.key)
+        }
+        found = [change for change in keys if first <= change[0] <= last]
+        return None if max(len(found), len(set(keys.values()))) > count_max else found
 
     def part(self, revision: Revision, first: int) -> tuple[list[Event], int | None]:
         assert revision >= self.compact_revision, "read of a compacted revision"

@@ -2,6 +2,8 @@
 
 from __future__ import annotations
 
+import pytest
+
 from tests.unit.core.watch.stage import Stage, events_of
 from zetcd.messages.watch import WatchCreateRequest, WatchCredit
 
@@ -121,3 +123,37 @@ def test_credit_that_ends_within_a_round_moves_only_those_who_were_served() -> N
     responses = [response for _, response in stage.fresh]
     for watch_id in range(3):
         assert [revision for revision, _ in events_of(responses, watch_id)] == [2, 3, 4]
+
+
+def work_of_resuming(count: int, changes: int, *, is_prefix: bool) -> int:
+    """Resume ``count`` watchers, each of which has missed ``changes`` puts to its own key."""
+    stage = Stage(sync_watchers_max=2, sync_revisions_max=8)
+    keys = [b"%03d/" % number for number in range(count)]
+    for key in keys * changes:
+        stage.put(key)
+    stage.settle()
+    for key in keys:
+        stage.say(WatchCreateRequest(1, key, key[:-1] + b"0" if is_prefix else b"", 2))
+    stage.say(WatchCredit(1, 60_000, 1 << 25))
+    responses = stage.settle()
+    for number, key in enumerate(keys):
+        missed = range(2 + number, 2 + count * changes, count)
+        assert events_of(responses, number) == [(revision, key) for revision in missed]
+    return stage.store.work
+
+
+@pytest.mark.parametrize(("changes", "is_prefix"), [(1, False), (3, True), (20, False)])
+def test_resuming_takes_work_in_proportion_to_the_watchers(changes, is_prefix) -> None:
+    few, many = (work_of_resuming(each, changes, is_prefix=is_prefix) for each in (6, 60))
+    assert many <= 13 * few
+
+
+def test_a_round_that_uses_the_index_is_bounded_too() -> None:
+    stage = Stage(sync_revisions_max=3)
+    for at in range(100):
+        stage.put(b"other" if at % 10 else b"a")
+    stage.settle()
+    stage.say(WatchCreateRequest(1, b"a", start_revision=2))
+    (response,) = [each for each in stage.turn() if each.events]
+    assert (len(response.events), response.header.revision) == (3, 22)
+    assert stage.store.work == 1 + 3

@@ -18,6 +18,7 @@ CREATE = WatchCreateRequest(1, b"a", start_revision=2)
 def missed(count=3, value=b"v", **options):
     """Return a stage on which revisions 2, 12, 22 and so on have changed the watched key."""
     stage = Stage(sync_revisions_max=4, **options)
+    stage.store.has_many_keys = True
     for at in range(10 * count):
         stage.commit((b"other", b"") if at % 10 else (b"a", value))
     stage.settle()

@@ -2,12 +2,15 @@
 
 from __future__ import annotations
 
+import pytest
+
 from tests.doubles.backend import MemoryBackend
 from tests.unit.core.watch.stage import MemoryStore
 from zetcd.actors.stored_revisions import StoredRevisions
 from zetcd.core.mvcc.state import load_state, save_state
 from zetcd.core.mvcc.store import StoreWriter
 from zetcd.core.watch.past_revisions import PastRevisions
+from zetcd.core.watch.watcher import KeyRange
 from zetcd.messages.kv import PutRequest
 
 
@@ -37,6 +40,19 @@ def test_both_read_the_same() -> None:
         assert list(memory.events(first, last)) == list(stored.events(first, last))
     for revision in (1, 2, 8, 500, 2501):
         assert memory.get_at(b"k0", revision) == stored.get_at(b"k0", revision)
+
+
+@pytest.mark.parametrize("key_range", [(b"k0", b""), (b"k1", b"k3"), (b"k", b"\0"), (b"x", b"y")])
+@pytest.mark.parametrize("count_max", [3, 16])
+def test_both_look_up_the_same(key_range, count_max) -> None:
+    memory, stored = both(100)
+    for first, last in ((1, 1), (1, 22), (2, 23), (9, 9), (50, 64), (95, 101), (2, 101)):
+        expected = memory.changes(KeyRange(*key_range), first, last, count_max)
+        found = stored.changes(KeyRange(*key_range), first, last, count_max)
+        assert (found and sorted(found)) == expected
+        assert list(stored.events(first, last, expected)) == list(
+            memory.events(first, last, expected)
+        )
 
 
 def test_a_snapshot_is_kept_until_it_is_released() -> None:
