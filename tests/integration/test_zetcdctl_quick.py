@@ -244,3 +244,23 @@ def test_a_silent_member_is_left_to_the_regular_client():
     with socket.create_server(("127.0.0.1", 0)) as server:
         environment = {"ETCDCTL_ENDPOINTS": f"http://127.0.0.1:{server.getsockname()[1]}"}
         assert quick_get.quick_get(["get", "a"], environment) is None
+
+
+@pytest.mark.parametrize(
+    ("command", "flags", "libraries"),
+    [
+        ("member list", "--endpoints {native}", {"zmq"}),
+        ("put a b", "--endpoints {http}", set()),
+        ("lease grant 60", "--endpoints {https} " + _TLS, {"ssl"}),
+    ],
+)
+def test_the_regular_client_imports_only_what_a_command_uses(names, command, flags, libraries):
+    program = (
+        "import atexit, sys, zetcd.commands.zetcdctl.main as m; "
+        "atexit.register(lambda: print(*sys.modules)); m.main()"
+    )
+    line = f"{command} {flags} --command-timeout {PATIENCE_SECONDS}s"
+    arguments = line.format(native=names["client"].endpoint, **names).split()
+    loaded = subprocess.check_output([sys.executable, "-c", program, *arguments], text=True).split()
+    slow = {"logging", "ssl", "zetcd.health", "zetcd.messages.raft", "zmq"}
+    assert slow.intersection(loaded) == libraries

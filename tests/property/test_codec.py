@@ -14,7 +14,8 @@ from hypothesis import strategies as st
 from tests.property.message_strategies import strategy_of
 from zetcd.messages.base import Message
 from zetcd.messages.client import HEADER_BYTES, pack_frame, unpack_header
-from zetcd.messages.codec import DECODE_ERRORS, TAGS, UnionDecoder, encode
+from zetcd.messages.codec import DECODE_ERRORS, UnionDecoder, encode
+from zetcd.messages.tags import TAGS
 
 _EVERYTHING: Any = reduce(or_, TAGS.values())
 DECODE = UnionDecoder(_EVERYTHING).decode

@@ -17,7 +17,7 @@ from tools.__main__ import MADE
 from tools.protocol import files
 from zetcd.config import Config
 from zetcd.errors import BY_NUMBER
-from zetcd.messages.codec import TAGS
+from zetcd.messages.tags import TAGS
 
 ROOT = Path(__file__).parents[2]
 PACKAGE = ROOT / "zetcd"

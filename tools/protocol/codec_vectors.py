@@ -25,11 +25,12 @@ from zetcd.messages.client import ClientHello, ErrorBody, FrameType, GoAway, Wel
 from zetcd.messages.cluster import (
     StatusRequest,
 )
-from zetcd.messages.codec import TAGS, decoder_of, encode
+from zetcd.messages.codec import decoder_of, encode
 from zetcd.messages.kv import (
     RangeResponse,
     TxnResponse,
 )
+from zetcd.messages.tags import TAGS
 from zetcd.messages.watch import (
     WatchCredit,
 )

@@ -22,9 +22,8 @@ from zetcd.client.arguments import wrong_type
 from zetcd.client.async_calls import AsyncCalls, AsyncTxn
 from zetcd.client.async_watch import AsyncWatch
 from zetcd.client.call import Call, closed_error
-from zetcd.client.connection import SessionState
+from zetcd.client.connection import RECEIVE_FRAMES_MAX, SessionState
 from zetcd.client.requests import Request, Response
-from zetcd.client.transport import RECEIVE_FRAMES_MAX
 from zetcd.client.watch_stream import WatchStream
 from zetcd.errors import Canceled, InvalidArgument, ZetcdError
 lazy from zetcd.client.async_lead import lead

@@ -21,11 +21,11 @@ from zetcd.client.call import unexpected_response
 from zetcd.client.connection import SessionState
 from zetcd.client.curve import with_absolute_paths
 from zetcd.client.forks import OwnerProcess
+from zetcd.client.link import Link, close_when_collected, transport_for
 from zetcd.client.membership import Membership
 from zetcd.client.options import FROM_OPTIONS, ClientOptions, merge_options
 from zetcd.client.requests import Request, Response
 from zetcd.client.session import ClientSession
-from zetcd.client.transport import Link, close_when_collected, transport_for
 from zetcd.client.watch_stream import WatchStream
 from zetcd.common.scalars import LeaseID, NodeID
 from zetcd.errors import Canceled

@@ -21,10 +21,9 @@ from typing import Final
 from zetcd.client.arguments import WrongType, as_seconds, check_function
 from zetcd.client.call import Call, at_deadline, closed_error
 from zetcd.client.calls import Calls, Txn
-from zetcd.client.connection import SessionState
+from zetcd.client.connection import RECEIVE_FRAMES_MAX, SessionState
 from zetcd.client.forks import keep_inherited
 from zetcd.client.requests import Request, Response
-from zetcd.client.transport import RECEIVE_FRAMES_MAX
 from zetcd.client.waiters import Waiter, Waiters, poll
 from zetcd.client.watch import Watch
 from zetcd.client.watch_stream import WatchStream

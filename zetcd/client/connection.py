@@ -7,9 +7,12 @@ from random import Random
 from typing import Final, NamedTuple
 
 from zetcd import __version__
-from zetcd.messages.client import ClientHello, FrameType, GoAway, pack_frame
+from zetcd.errors import NotConnected, RetryClass
+from zetcd.messages.client import ClientHello, ErrorBody, FrameType, GoAway, pack_frame
 from zetcd.messages.codec import encode
 
+#: The maximum number of frames to read per event loop iteration, so that timers and the application are not starved.
+RECEIVE_FRAMES_MAX: Final = 2_000
 #: When a member shuts down, its clients spread their reconnection attempts over this interval.
 _GOAWAY_SPREAD_SECONDS: Final = 0.1
 #: The maximum time that a member can instruct its clients to wait before reconnecting.
@@ -69,3 +72,10 @@ def pause_after_goaway(rng: Random, goaway: GoAway, *, has_several: bool) -> flo
         return _GOAWAY_SPREAD_SECONDS * rng.random()
     asked = min(max(goaway.reconnect_after_ms / 1000, 0), _RECONNECT_DELAY_SECONDS_MAX)
     return asked * (1 + rng.random())
+
+
+def not_connected(detail: str) -> bytes:
+    """Return an error frame that tells the session not to retry this endpoint, with ``detail`` as the reason."""
+    error = NotConnected
+    body = ErrorBody(error.number, error.code, error.text, RetryClass.NEVER, detail)
+    return pack_frame(FrameType.ERR, 0, encode(body))

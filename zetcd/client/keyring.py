@@ -11,15 +11,13 @@ from __future__ import annotations
 
 import contextlib
 import threading
-from dataclasses import asdict, dataclass, replace
-from pathlib import Path
 from typing import Final
 
 import zmq
 
+from zetcd.client.curve import CurveOptions, with_absolute_paths
 from zetcd.client.key_files import KeyFiles
 from zetcd.client.ports import CLEAR, ENCRYPTED, address_of, is_encrypted
-from zetcd.client.web import TlsOptions
 from zetcd.common.keys.curve import KeyPair, UnusableKeys, read_pair, read_public
 from zetcd.errors import InvalidArgument
 
@@ -32,24 +30,6 @@ _FAILED: Final = int(zmq.EVENT_HANDSHAKE_FAILED_NO_DETAIL)
 _FAILURES_MAX: Final = 3
 _OWN_KEYS: Final = KeyFiles[KeyPair]()
 _SERVER_KEYS: Final = KeyFiles[list[bytes]]()
-
-
-@dataclass(frozen=True, slots=True, kw_only=True)
-class CurveOptions:
-    """Paths to the key files used for ``tcp://`` endpoints. Use ``zetcd keys`` to create these files."""
-
-    #: The file containing the members' public keys. If not set, connections are unencrypted.
-    server_keys_file: str = ""
-    #: The file containing the client's secret key. If not set, the client is anonymous.
-    key_file: str = ""
-    #: The file containing the client's public key. If not set, the public key is derived from the secret key.
-    public_key_file: str = ""
-
-
-def with_absolute_paths[Files: (CurveOptions, TlsOptions)](files: Files) -> Files:
-    """Return options whose files can be read again after the working directory has changed."""
-    paths = {name: path for name, path in asdict(files).items() if name.endswith("_file") and path}
-    return replace(files, **{name: str(Path(path).absolute()) for name, path in paths.items()})  # type: ignore[arg-type]
 
 
 class Keyring:

@@ -14,7 +14,7 @@ from zetcd.client.responses import DECODE_FAILURES, decode_welcome
 from zetcd.messages.client import HEADER_BYTES, LEADERLESS, FrameType, unpack_header
 
 if TYPE_CHECKING:
-    from zetcd.client.transport import Link
+    from zetcd.client.link import Link
 
 
 def _has_leader(frame: bytes, endpoint: str, members: Membership) -> bool:

@@ -15,20 +15,23 @@ import threading
 from collections.abc import Callable, Iterable
 from typing import Final
 
-import zmq
-
 from zetcd.client.forks import OwnerProcess
+from zetcd.common.deferred import DEFERRED
+
+__lazy_modules__ = DEFERRED
+
+import zmq
 
 #: How long a thread sleeps before it drives the session itself, in case the polling thread is blocked in a signal
 #: handler.
 _PAUSE_SECONDS_MAX: Final = 1.0
-_POLLIN: Final = int(zmq.POLLIN)
+_POLLIN: Final = 1
 
 
 def poll(descriptors: Iterable[int], seconds: float) -> bool:
     """Wait up to ``seconds`` for input, and return whether any is available."""
     # select.poll is not available on Windows. ZeroMQ's poller has the same interface and the same POLLIN value.
-    poller = getattr(select, "poll", zmq.Poller)()
+    poller = (getattr(select, "poll", None) or zmq.Poller)()
     for each in descriptors:
         poller.register(each, _POLLIN)
     # Round up, because waking too early would waste a loop iteration.

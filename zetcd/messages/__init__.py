@@ -69,7 +69,7 @@ Worked example
 Tags
     Tags are allocated in ranges: 1-63 for client requests, 64-119 for their responses, 120-129 for session frames,
     130-149 for Raft peer messages, 150-169 for storage, 300-319 for standby clusters, and 170-255 and 320-399 for
-    messages within a node. Tags are registered in `codec.TAGS` and are never reused.
+    messages within a node. Tags are registered in `tags.TAGS` and are never reused.
 
 Limits
     A message is always sent as a single uncompressed ZeroMQ frame, even if it contains large values.

@@ -1,4 +1,4 @@
-"""Encodes and decodes messages. This module contains the single shared encoder and the tag registry."""
+"""Encodes and decodes messages. This module contains the single shared encoder."""
 
 from __future__ import annotations
 
@@ -7,35 +7,6 @@ from types import UnionType
 from typing import Any, Final, get_args
 
 import msgspec
-
-from zetcd.messages import (
-    aside,
-    auth,
-    browse,
-    client,
-    clock,
-    cluster,
-    damage,
-    digest,
-    fence,
-    hashes,
-    health,
-    kv,
-    lease,
-    membership,
-    node,
-    proposals,
-    raft,
-    security,
-    snapshot,
-    standby,
-    storage,
-    supervision,
-    top,
-    watch,
-    watch_feed,
-)
-from zetcd.messages.base import Message
 
 _ENCODER: Final = msgspec.msgpack.Encoder()
 
@@ -48,51 +19,6 @@ INVALID_INPUT: Final = (msgspec.DecodeError, UnicodeDecodeError, RecursionError)
 DECODE_ERRORS: Final = (msgspec.DecodeError, UnicodeDecodeError, RecursionError, MemoryError)
 
 
-def _registry() -> dict[int, type[Message]]:
-    """Build the mapping from tags to message classes, and check that no tag is used twice."""
-    tags: dict[int, type[Message]] = {}
-    for module in (
-        aside,
-        auth,
-        browse,
-        client,
-        clock,
-        cluster,
-        damage,
-        digest,
-        fence,
-        hashes,
-        health,
-        kv,
-        lease,
-        membership,
-        node,
-        proposals,
-        raft,
-        security,
-        snapshot,
-        standby,
-        storage,
-        supervision,
-        top,
-        watch,
-        watch_feed,
-    ):
-        for candidate in vars(module).values():
-            if not (isinstance(candidate, type) and issubclass(candidate, Message)):
-                continue
-            tag = candidate.__struct_config__.tag
-            if not isinstance(tag, int):
-                continue
-            assert tags.get(tag, candidate) is candidate, f"tag {tag} is used twice"
-            tags[tag] = candidate
-    return dict(sorted(tags.items()))
-
-
-#: Maps every assigned tag to its message class.
-TAGS: Final = _registry()
-
-
 class UnionDecoder:
     """Decodes any of the message types in a union, using the tag to select the type."""
 
@@ -101,7 +27,7 @@ class UnionDecoder:
     def __init__(self, union: UnionType) -> None:
         """Create a decoder for ``union``, which must be a union of `Message` classes."""
         for member in get_args(union):
-            assert member.__struct_config__.tag in TAGS, f"{member.__name__} has no tag"
+            assert isinstance(member.__struct_config__.tag, int), f"{member.__name__} has no tag"
         decoder: msgspec.msgpack.Decoder[Any] = msgspec.msgpack.Decoder(union)
         #: ``decode(bytes) -> message``. Raises one of `DECODE_ERRORS` if the input is invalid.
         self.decode = decoder.decode

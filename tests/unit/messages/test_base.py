@@ -7,9 +7,10 @@ from msgspec.structs import fields
 
 from zetcd.messages.auth import AuthenticateRequest, AuthState, User, UserAddRequest
 from zetcd.messages.base import SECRET_FIELDS, ConfidentialMessage, Message
-from zetcd.messages.codec import TAGS, decoder_of, encode
+from zetcd.messages.codec import decoder_of, encode
 from zetcd.messages.node import PasswordCheck
 from zetcd.messages.request_text import request_text
+from zetcd.messages.tags import TAGS
 
 SECRET = "kXy7-not-for-logs"
 MESSAGES = (

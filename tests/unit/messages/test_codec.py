@@ -8,10 +8,11 @@ import pytest
 from zetcd.messages import raft, storage
 from zetcd.messages.base import Message
 from zetcd.messages.client import UnaryRequest, UnaryResponse
-from zetcd.messages.codec import DECODE_ERRORS, TAGS, UnionDecoder, decoder_of, encode
+from zetcd.messages.codec import DECODE_ERRORS, UnionDecoder, decoder_of, encode
 from zetcd.messages.kv import DeleteRangeRequest, PutRequest, RangeRequest, TxnRequest
 from zetcd.messages.node import Hello, ProposalBatch
 from zetcd.messages.raft import Heartbeat, LogEntry, PeerMessage
+from zetcd.messages.tags import TAGS
 
 _KeyRequest = PutRequest | DeleteRangeRequest
 KEY_REQUESTS = UnionDecoder(_KeyRequest)

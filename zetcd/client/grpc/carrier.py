@@ -11,11 +11,16 @@ import contextlib
 import os
 import select
 import socket
-import ssl
 import sys
 import threading
 import time
 from typing import Final
+
+from zetcd.common.deferred import DEFERRED
+
+__lazy_modules__ = DEFERRED
+
+import ssl
 
 from zetcd.api.http2.frames import SETTINGS
 from zetcd.client.forks import OwnerProcess
@@ -257,7 +262,7 @@ def _wait(
 ) -> None:
     """Wait until a socket is readable or writable."""
     has_room = len(incoming) < _WAITING_BYTES_MAX
-    if has_room and isinstance(server, ssl.SSLSocket) and server.pending():
+    if has_room and hasattr(server, "pending") and server.pending():
         return
     if sys.platform != "win32" and hasattr(select, "poll"):
         # Prefer poll, because select fails with descriptors above 1023.
@@ -276,7 +281,9 @@ def _read(source: socket.socket, target: bytearray, bytes_max: int) -> bool:
     while len(target) < bytes_max:
         try:
             data = source.recv(_READ_BYTES)
-        except BlockingIOError, ssl.SSLWantReadError, ssl.SSLWantWriteError:
+        except BlockingIOError:  # Separate, so that a plain connection does not import ssl.
+            return True
+        except ssl.SSLWantReadError, ssl.SSLWantWriteError:
             return True
         if not data:
             return False

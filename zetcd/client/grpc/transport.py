@@ -3,12 +3,18 @@
 from __future__ import annotations
 
 import socket
-import ssl
 from collections.abc import Callable
 from typing import Final
 
+from zetcd.common.deferred import DEFERRED
+
+__lazy_modules__ = DEFERRED
+
+import ssl
+
 from zetcd import __version__
 from zetcd.api.http2.codes import ConnectionFault
+from zetcd.client.connection import not_connected
 from zetcd.client.curve import with_absolute_paths
 from zetcd.client.grpc.carrier import Relay
 from zetcd.client.grpc.connection import Connection
@@ -16,7 +22,6 @@ from zetcd.client.grpc.translation import GrpcAdapter
 from zetcd.client.key_files import KeyFiles
 from zetcd.client.membership import Membership
 from zetcd.client.options import ClientOptions, uses_tls
-from zetcd.client.transport import not_connected
 from zetcd.client.web import TlsOptions, parse_web_address, socket_path_of
 from zetcd.common.client_tls import client_context, trust_system_authorities
 from zetcd.errors import InvalidArgument
@@ -24,7 +29,7 @@ from zetcd.messages.client import FrameType, pack_frame
 lazy from zetcd.common.go_tls import accept_like_go, check_servers, trust_authorities
 
 _READ_BYTES: Final = 1024 * 1024
-_TLS_FILES: Final = KeyFiles[ssl.SSLContext]()
+_TLS_FILES: Final[KeyFiles[ssl.SSLContext]] = KeyFiles()
 
 
 class GrpcTransport:

@@ -15,6 +15,7 @@ from zetcd.commands.zetcdctl.exits import Exit
 from zetcd.commands.zetcdctl.quick_get import quick_get
 lazy from zetcd.commands.zetcdctl.command_line import root, run
 lazy from zetcd.commands.zetcdctl.secrecy import hide_secrets
+lazy from zetcd.common.deferred import DEFERRED
 
 __all__ = ["main", "root", "run"]
 
@@ -30,6 +31,7 @@ def main() -> None:
     if code is None:
         spent_seconds = time.monotonic() - begun
         hide_secrets(arguments)
+        DEFERRED.update(("ssl", "zetcd.client.transport", "zetcd.common.client_tls", "zmq"))
         run_imported = (
             run  # The first use imports the module, while the collector is still disabled.
         )

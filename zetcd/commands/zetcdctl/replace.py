@@ -16,8 +16,6 @@ from zetcd.client import Client
 from zetcd.commands.zetcdctl.cli import Cli, command
 from zetcd.commands.zetcdctl.exits import CtlError, Exit, bad_arguments
 from zetcd.commands.zetcdctl.printer import MemberAdded, unsupported
-from zetcd.commands.zetcdctl.status import POLL_SECONDS, combine_verdicts, survey
-from zetcd.commands.zetcdctl.top import program_of
 from zetcd.errors import (
     Code,
     LearnerNotReady,
@@ -27,9 +25,6 @@ from zetcd.errors import (
     UnknownOutcome,
     ZetcdError,
 )
-from zetcd.health import Verdict, Writes
-from zetcd.health.replacement import Action, ReplaceRequest, ReplaceStep, next_step
-from zetcd.health.verdict import codes, from_json
 from zetcd.messages.cluster import (
     HealthRequest,
     HealthResponse,
@@ -38,6 +33,11 @@ from zetcd.messages.cluster import (
 )
 from zetcd.messages.endpoints_text import endpoints_text
 from zetcd.messages.request_text import printable
+lazy from zetcd.commands.zetcdctl.status import POLL_SECONDS, combine_verdicts, survey
+lazy from zetcd.commands.zetcdctl.top import program_of
+lazy from zetcd.health import Verdict, Writes
+lazy from zetcd.health.replacement import Action, ReplaceRequest, ReplaceStep, next_step
+lazy from zetcd.health.verdict import codes, from_json
 
 #: How long the proposed next step must remain unchanged before the command acts on it. After a member stops, it still
 #: appears to be running for one election timeout plus one report interval. With a longer election timeout than the

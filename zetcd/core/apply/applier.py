@@ -48,11 +48,12 @@ from zetcd.core.mvcc.store import StoreWriter
 from zetcd.core.raft.membership import next_conf_state
 from zetcd.errors import InvariantViolation, UnknownEntry
 from zetcd.messages.cluster import Member
-from zetcd.messages.codec import DECODE_ERRORS, TAGS, decoder_of, encode
+from zetcd.messages.codec import DECODE_ERRORS, decoder_of, encode
 from zetcd.messages.fence import Fence, FenceResponse
 from zetcd.messages.kv import ResponseHeader
 from zetcd.messages.node import ApplyResults, MemberChanged, Origin, ProposalBatch, Requirement
 from zetcd.messages.raft import ConfChange, ConfState, EntryType, LogEntry
+from zetcd.messages.tags import TAGS
 
 _BATCH_DECODER: Final = decoder_of(ProposalBatch)
 _CONF_CHANGE_DECODER: Final = decoder_of(ConfChange)

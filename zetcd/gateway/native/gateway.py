@@ -65,9 +65,10 @@ from zetcd.messages.client import (
     unpack_header,
 )
 from zetcd.messages.cluster import SnapshotReadRequest
-from zetcd.messages.codec import TAGS, decoder_of, encode
+from zetcd.messages.codec import decoder_of, encode
 from zetcd.messages.kv import RangeRequest, TxnRequest
 from zetcd.messages.node import MetricSample, WatchDelivery
+from zetcd.messages.tags import TAGS
 from zetcd.messages.watch import WatchCreateRequest, WatchCredit
 from zetcd.telemetry.metrics import sample
 

@@ -14,7 +14,8 @@ from typing import Annotated, Final, get_args, get_origin, get_type_hints
 import msgspec
 
 from zetcd.messages.base import Message
-from zetcd.messages.codec import TAGS, UnionDecoder, encode
+from zetcd.messages.codec import UnionDecoder, encode
+from zetcd.messages.tags import TAGS
 
 #: Maximum number of nested messages to rewrite in a single request body.
 MESSAGES_MAX: Final = 4096

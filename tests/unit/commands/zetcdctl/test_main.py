@@ -270,6 +270,12 @@ def test_a_short_command_imports_nothing_that_it_does_not_need() -> None:
     }
 
 
+def test_an_application_has_the_native_transport_before_it_forks() -> None:
+    code = "import sys, zetcd.client; print(*sys.modules)"
+    loaded = subprocess.check_output([sys.executable, "-c", code], text=True).split()
+    assert {"zmq", "zetcd.client.transport", "zetcd.client.keyring"} <= set(loaded)
+
+
 def test_the_store_of_the_scripted_server_is_what_put_wrote() -> None:
     with ScriptedServer(answer_store) as server:
         ctl(server, "put", "--endpoints", server.endpoint.removeprefix("tcp://"), "a", "b")
