@@ -57,7 +57,7 @@ class Account:
         """Record the initial resource usage."""
         for process in self._processes():
             self._cpu[process.pid] = _cpu_seconds(process)
-            self._wakeups[process.pid] = _wakeups(process.pid)
+            self._wakeups[process.pid] = wakeups_of(process.pid)
             self._counters[process.pid] = Counter(process.pid)
         self._busy, self._ours, self._at = _machine_busy(), _own_seconds(), time.monotonic()
 
@@ -73,7 +73,7 @@ class Account:
             with contextlib.suppress(psutil.NoSuchProcess):
                 role = role_of(" ".join(process.cmdline()))
                 spent = _cpu_seconds(process) - self._cpu.get(process.pid, 0.0)
-                woken = _wakeups(process.pid) - self._wakeups.get(process.pid, 0)
+                woken = wakeups_of(process.pid) - self._wakeups.get(process.pid, 0)
                 cpu[role] = cpu.get(role, 0.0) + spent
                 wakeups[role] = wakeups.get(role, 0) + woken
                 memory[role] = memory.get(role, 0) + _memory_bytes(process)
@@ -105,7 +105,7 @@ def _cpu_seconds(process: psutil.Process) -> float:
     return 0.0
 
 
-def _wakeups(pid: int) -> int:
+def wakeups_of(pid: int) -> int:
     """Return the number of voluntary context switches across all threads of a process."""
     total = 0
     for task in Path(f"/proc/{pid}/task").glob("*/status"):

@@ -39,6 +39,15 @@ class Event(NamedTuple):
 INSTRUCTIONS = Event(0, 1)
 #: CPU time in nanoseconds. The kernel provides this counter on every machine.
 TASK_CLOCK = Event(1, 1)
+_TRACEPOINT = 2
+
+
+def system_calls() -> Event:
+    """Return the event for system calls. Its number is 0, which counts nothing, if tracefs is not readable."""
+    with contextlib.suppress(OSError):
+        number = Path("/sys/kernel/tracing/events/raw_syscalls/sys_enter/id").read_text()
+        return Event(_TRACEPOINT, int(number))
+    return Event(_TRACEPOINT, 0)
 
 
 class Counter:
@@ -76,7 +85,7 @@ def _open(thread: int, event: Event) -> int:
     number = _SYSCALLS.get(platform.machine())
     if number is None:
         return -1
-    flags = _INHERIT | _EXCLUDE_KERNEL | _EXCLUDE_HYPERVISOR
+    flags = _INHERIT | _EXCLUDE_HYPERVISOR | (0 if event.type == _TRACEPOINT else _EXCLUDE_KERNEL)
     attributes = _ATTRIBUTES.pack(
         event.type, _ATTRIBUTES.size, event.number, 0, 0, 0, flags, 0, 0, 0
     )
