@@ -324,10 +324,10 @@ class RaftActor(Actor):
     def advance(self, now: float) -> None:
         """Receive peer frames, run any tick that is due, submit proposals, and process the core's output."""
         self._receive_from_peers(now)
-        self._send_peer_addresses(self._peers.advance(now))
         if self._core is not None:
             self._advance_core(self._core, now)
         else:
+            self._send_peer_addresses(self._peers.advance(now))
             self._links.read_events()
             if self._liveness.is_repairing and (view := self._health.view_without_log(now)):
                 self.mailbox.send(SUPERVISOR, view)
@@ -377,6 +377,7 @@ class RaftActor(Actor):
 
     def _after_ticks(self, core: RawNode, now: float) -> None:
         """Notify the other actors and members of any changes since the last call."""
+        self._send_peer_addresses(self._peers.advance(now))
         self._check_leader_link(core)
         self._release.notify_wal(core)
         self._aside.check(core, now, has_store=self._is_apply_synced)

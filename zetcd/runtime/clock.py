@@ -6,6 +6,7 @@ Wall-clock time is used only for display.
 
 from __future__ import annotations
 
+from collections.abc import Callable
 from pathlib import Path
 from time import monotonic, thread_time
 from typing import Protocol
@@ -30,9 +31,9 @@ class Clock(Protocol):
 class SystemClock:
     """The operating system's monotonic clock."""
 
-    def now(self) -> float:
-        """Return CLOCK_MONOTONIC in seconds."""
-        return monotonic()
+    def __init__(self) -> None:
+        # Every step of a request reads the clock, so no method stands in between.
+        self.now: Callable[[], float] = monotonic
 
     def cpu_seconds(self) -> float:
         """Return CLOCK_THREAD_CPUTIME_ID in seconds."""

@@ -52,11 +52,8 @@ class FloodGate:
         self._has_warned = False
         #: Whether a connection may have inherited a minimum TTL, by completing its handshake at a closed gate.
         self._may_be_inherited = False
-
-    @property
-    def is_active(self) -> bool:
-        """Whether `record_read` must also be called for a read that drains the socket."""
-        return self.frames > 0 or self._may_be_inherited
+        #: Whether `record_read` must also be called for a read that drains the socket.
+        self.is_active = False
 
     def record_read(self, count: int, limit: int) -> None:
         """Record that ``count`` frames were read. Reading fewer than ``limit`` means that the socket is drained."""
@@ -71,6 +68,7 @@ class FloodGate:
         if self._may_be_inherited and not self.is_closed:
             with suppress(OSError):
                 self._clear_inherited()
+        self.is_active = self.frames > 0 or self._may_be_inherited
 
     def _clear_inherited(self) -> None:
         """Clear the minimum TTL of every connection. One that has not been accepted yet needs another call."""

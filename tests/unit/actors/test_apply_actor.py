@@ -185,6 +185,14 @@ def test_the_applied_index_is_told_not_with_every_batch_but_soon(node: MemoryNod
     assert node.status().applied == fact(node, "applied")
 
 
+def test_a_steady_stream_of_entries_does_not_hold_back_the_applied_index(node: MemoryNode) -> None:
+    first = node.status().applied
+    for number in range(30):
+        node.put(b"%d" % number)
+        node.cluster.advance(0.02)
+    assert node.status().applied >= first + 15
+
+
 # --- members --------------------------------------------------------------------------------------
 
 

@@ -89,6 +89,8 @@ class Alarms:
 
     def list_alarms(self, alarm: AlarmType = AlarmType.NONE) -> tuple[AlarmMember, ...]:
         """Return the alarms of the given type (all alarms if it is NONE), sorted by type and then by member id."""
+        if not self.active:
+            return ()
         keys = sorted(key for key in self.active if alarm in (AlarmType.NONE, key.alarm))
         return tuple(self.active[key] for key in keys)
 

@@ -164,15 +164,15 @@ def encode_batch(draft: BatchDraft, cursor: Cursor, *, last_index: Index, flags:
         )
     # Pass the arguments by position, because keyword arguments make this call much slower.
     header = BatchHeader(
-        length=draft.length,
-        sequence=cursor.sequence,
-        offset=cursor.offset,
-        first_index=first_index,
-        last_index=last_index,
-        record_count=len(draft.records),
-        flags=flags,
-        previous_chain=cursor.chain,
-        chain=google_crc32c.extend(cursor.chain, draft.body),
+        draft.length,
+        cursor.sequence,
+        cursor.offset,
+        first_index,
+        last_index,
+        len(draft.records),
+        flags,
+        cursor.chain,
+        google_crc32c.extend(cursor.chain, draft.body),
     )
     return Batch(header, draft.body)
 

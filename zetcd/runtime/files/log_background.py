@@ -74,7 +74,7 @@ class LogBackground:
         self.tasks = tasks
         #: The minimum pause between the steps that free a deleted segment's blocks.
         self.pause_seconds = 0.0
-        self._error: Exception | None = None
+        self._error: BaseException | None = None
         self._is_closed = False
         self._name_sync: Future[None] = Future()
         self._name_sync.set_result(None)
@@ -105,9 +105,21 @@ class LogBackground:
         """Raise the error of any background operation that has failed."""
         if self._error is not None:
             raise self._error
-        for task in (self._name_sync, self._spare, self._remover):
-            if task is not None and task.done():
-                task.result()
+
+    def _run[T](self, task: Callable[[], T]) -> Future[T]:
+        """Start a task whose error `check` can see without taking the lock of its future."""
+
+        def run() -> T:
+            try:
+                return task()
+            except Exception as error:
+                self._error = self._error or error
+                raise
+
+        future = self.tasks.start(run)
+        if future.done():
+            self._error = self._error or future.exception()  # No thread could be started.
+        return future
 
     def record_batch(self, size: int, seconds: float, *, needs_spare: bool) -> None:
         """Record how long a batch took to write and sync, and prepare the spare segment that suits the disk."""
@@ -128,7 +140,11 @@ class LogBackground:
         self._period_seconds = 0.0
         self._period_bytes = 0
         is_fast = self._fast_batches >= _RESERVE_BATCHES or self._is_measured_fast
-        if is_fast and now >= self._reserve_at and self._is_idle and not self._is_filled:
+        if not is_fast or now < self._reserve_at:
+            return
+        if self._is_filled:
+            self._reserve_at = now + _PERIOD_SECONDS
+        elif self._is_idle:
             self._reserve_at = now + _RETRY_SECONDS
             self._is_measured_fast = False
             self._spare_bytes = self._size_for(0)
@@ -160,7 +176,7 @@ class LogBackground:
     def _start(self, task: Callable[[], int | None]) -> None:
         self._stop_filling.clear()
         self._name_wanted.set()
-        self._spare = self.tasks.start(task)
+        self._spare = self._run(task)
 
     def _has_capacity(self, extra_bytes: int = 0) -> bool:
         needed = _FREE_SPACE_SEGMENTS * self._segment_bytes + extra_bytes
@@ -275,7 +291,7 @@ class LogBackground:
         """Start making the active segment's name durable. ``replaced`` is the segment closed for a spare one."""
         if self._is_very_slow:
             self._name_wanted.clear()
-        self._name_sync = self.tasks.start(lambda: self._finish_switch(replaced))
+        self._name_sync = self._run(lambda: self._finish_switch(replaced))
         if self._is_reserve:
             self._start(lambda: self._place_reserve(is_new=False))
 
@@ -298,7 +314,7 @@ class LogBackground:
     def remove(self, name: str) -> None:
         """Delete a segment after all that were passed earlier. If the log is closed first, the segment remains."""
         self._removals.put(name)
-        self._remover = self._remover or self.tasks.start(self._run_removals)
+        self._remover = self._remover or self._run(self._run_removals)
 
     @property
     def is_removing(self) -> bool:
