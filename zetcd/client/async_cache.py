@@ -131,7 +131,9 @@ class AsyncPrefixCache(_AcceptsText, Mapping[bytes, bytes]):
 
     async def close(self) -> None:
         """Stop updating the cache. The cached values remain readable."""
+        self._background.is_stopped = True
         try:
+            self._end_watch()  # This wakes the loop.
             await self._background.stop()
         finally:
             self._end_watch()

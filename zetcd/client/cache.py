@@ -133,7 +133,9 @@ class PrefixCache(_AcceptsText, Mapping[bytes, bytes]):
 
     def close(self) -> None:
         """Stop updating the cache. The cached values remain readable."""
+        self._background.is_stopped = True
         try:
+            self._end_watch()  # This wakes the loop.
             self._background.stop()
         finally:
             self._end_watch()

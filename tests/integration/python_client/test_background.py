@@ -173,3 +173,13 @@ def test_a_registration_whose_callback_ends_its_thread_is_lost(shared):
         own.delete("me")
         wait_until(lambda: len(told) == 2, "the loss after the restoration is reported")
         assert not kept.is_registered
+
+
+def test_closing_a_cache_does_not_wait_for_its_next_check(secure, monkeypatch):
+    monkeypatch.setattr("zetcd.client.cache._CHECK_SECONDS", 3_600.0)
+    cache = secure.cache_prefix("idle/")
+    wait_until(lambda: secure._waiters.polling, "the cache waits for a change")
+    closing = threading.Thread(target=cache.close, daemon=True)
+    closing.start()
+    wait_until(lambda: not closing.is_alive(), "the cache is closed")
+    assert not cache.is_connected
