@@ -118,7 +118,7 @@ def find_changes(
         newest = view.index.first_items(start, stop, count_max + 1)
         if len(newest) > count_max:
             return None
-        places = [place for place, entry in newest if entry < entry_bound(first - 1)]
+        places = [place for place, entry in newest if MAIN_MAX - unpack_entry(entry)[0] >= first]
     found: list[ChangeID] = []
     for place in places:
         for entry in view.index.values_from(place, entry_bound(last), count_max + 1 - len(found)):

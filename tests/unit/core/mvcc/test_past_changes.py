@@ -2,10 +2,15 @@
 
 from __future__ import annotations
 
+from contextlib import closing
+from random import Random
+
 import pytest
 
 from tests.unit.core.mvcc.small_store import SmallStore
+from tests.unit.runtime.lmdb.bit_flips import open_store
 from zetcd.core.mvcc.past_changes import find_changes, read_past_changes
+from zetcd.core.watch.watcher import KeyRange
 from zetcd.errors import Compacted
 from zetcd.messages.kv import EventType
 
@@ -63,10 +68,29 @@ def test_the_index_finds_deletions_at_the_compact_revision(store: SmallStore) ->
     assert (event.type, event.kv.key) == (EventType.DELETE, b"b")
 
 
-def test_the_index_finds_long_keys() -> None:
-    store, key = SmallStore(), b"k" * 600
-    store.put(key, b"")
-    store.put(b"z", b"")
-    with store.view() as view:
-        for range_end in (b"", key + b"\0"):
-            assert find_changes(view, key, range_end, 1, 3, count_max=9) == [(2, 0)]
+def test_the_index_on_disk_finds_what_a_scan_finds(tmp_path) -> None:
+    rng, long = Random(1), b"k" * 600
+    keys = [b"a", b"b", long[:470], long, long + b"a", b"z"]
+    ends = [b"", b"\0", *keys]
+    ranges = [each for key in keys for end in ends if not (each := KeyRange(key, end)).is_empty]
+    with closing(open_store(tmp_path)) as backend:
+        store = SmallStore(backend)
+        for _ in range(40):
+            store.put(rng.choice(keys))
+            store.delete(*rng.choice(ranges))
+        store.compact(20)
+        with store.view() as view:
+
+            def events(key_range, first, last, only):
+                read = read_past_changes(view, first, events_max=999, bytes_max=1 << 20, only=only)
+                found = (
+                    it for each in read.revisions if each.revision <= last for it in each.events
+                )
+                return [each for each in found if key_range.contains(each.kv.key)]
+
+            for key_range in ranges:
+                for first, last in ((20, 99), (30, 40), (41, 41)):
+                    only = sorted(find_changes(view, *key_range, first, last, count_max=99))
+                    assert events(key_range, first, last, only) == events(
+                        key_range, first, last, None
+                    )
