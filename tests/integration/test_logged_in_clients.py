@@ -75,6 +75,16 @@ def test_nobody_may_do_nothing_until_he_logs_in(url: str) -> None:
                 other.get(b"/r/1")
 
 
+def test_a_user_with_an_empty_password_logs_in_only_after_getting_another(url: str) -> None:
+    with as_root(url) as root, Client(url, timeout=TIMEOUT_SECONDS) as client:
+        root.user_add("bo", "")
+        with pytest.raises(AuthFailed):
+            client.authenticate("bo", "")
+        root.user_change_password("bo", "later")
+        assert client.authenticate("bo", "later").token
+        root.user_delete("bo")
+
+
 def test_a_client_with_a_password_stays_logged_in(url: str) -> None:
     with as_al(url) as al:
         al.put(b"/r/1", b"1")

@@ -89,9 +89,11 @@ class UserCalls(ClientBase):
     ) -> UserAddResponse:
         """Create a user. If ``no_password`` is true, password login is disabled for the user.
 
+        By default, a user with an empty ``password`` cannot log in with it, but can be given another one later.
+
         Raises:
             UserAlreadyExist: the name is already in use.
-            PasswordTooShort: the password is empty, or shorter than the member's ``password-length-min``.
+            PasswordTooShort: the password is shorter than the member's ``password-length-min``.
         """
         return self.call(UserAddRequest(name, password, no_password), UserAddResponse, timeout)
 

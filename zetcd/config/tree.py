@@ -274,8 +274,8 @@ class Config:
     #: Number of passwords that can be verified concurrently. If 0, one worker is used per core, up to a maximum of 8
     #: and subject to the CPU quota.
     password_workers: int = setting(0, "threads", low=0, high=256)
-    #: Minimum number of characters in a new password. Only 0 lets users have an empty password and log in with it, as
-    #: in etcd. Users without a password are always allowed.
+    #: Minimum number of characters in a new password. With 1, an empty password is accepted, but matches no login.
+    #: Only 0 lets users log in with one, as in etcd. Users without a password are always allowed.
     password_length_min: int = setting(
         1, "characters; bcrypt uses only the first 72 bytes", low=0, high=72, shared=True
     )

@@ -142,8 +142,8 @@ def test_a_new_password_is_replaced_by_its_hash_before_anybody_else_sees_it() ->
 
 def test_passwords_of_a_wrong_length_are_refused() -> None:
     stage = LoginStage(password_length_min=8)
-    for password, error in (("é" * 37, PasswordTooLong), ("é" * 7, PasswordTooShort)):
-        with pytest.raises(error):
+    for password in ("é" * 37, "é" * 7, "", "\0" * 8):
+        with pytest.raises(PasswordTooLong if len(password) > 8 else PasswordTooShort):
             stage.logins.hash(stage.begin(UserAddRequest("bo", password)), lambda _: None)
     for password in ("é" * 36, "é" * 8):
         stage.logins.hash(stage.begin(UserAddRequest("bo", password)), lambda _: None)
@@ -151,12 +151,16 @@ def test_passwords_of_a_wrong_length_are_refused() -> None:
 
 
 @pytest.mark.parametrize("empty", ["", "\0"])
-def test_an_empty_password_is_neither_set_nor_accepted_unless_the_minimum_is_0(empty: str) -> None:
+def test_an_empty_password_is_neither_hashed_nor_compared_unless_the_minimum_is_0(
+    empty: str,
+) -> None:
     strict, lenient = LoginStage(), LoginStage(password_length_min=0)
-    request = UserAddRequest("bo", empty)
-    with pytest.raises(PasswordTooShort, match="--no-password"):
-        strict.logins.hash(strict.begin(request), lambda _: None)
-    lenient.logins.hash(lenient.begin(request), lambda _: None)
+    went_on: list[Message] = []
+    for stage, hashes in ((strict, 0), (lenient, 1)):
+        request = UserAddRequest("bo", empty, password_hash=HASH)
+        stage.logins.hash(stage.begin(request), lambda pending: went_on.append(pending.request))
+        assert len(stage.logins.take()) == hashes
+    assert went_on == [UserAddRequest("bo")]
     for stage, compared in ((strict, b""), (lenient, HASH)):
         stage.authenticate("al", empty)
         assert stage.logins.take()[-1].password_hash == compared
