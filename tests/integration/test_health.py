@@ -213,7 +213,10 @@ def test_a_member_that_is_unstarted_paused_or_killed_is_described_as_such(tmp_pa
         assert refused.returncode == 128
         assert "have no name" in refused.stderr
         assert url in refused.stderr
-        assert "removed" in control("member", "remove", "localhost")
+        assert "removed" in control.run("member", "remove", "localhost").stdout
+        control("member", "add", "new", "--learner", f"--peer-urls={url}")
+        as_json = control.run("member", "remove", "localhost", "-w", "json")
+        assert (as_json.returncode, as_json.stderr) == (0, "")
         node.process.send_signal(signal.SIGSTOP)
         assert mentions(zetcd_status(node).stderr, "signal", f"process {node.process.pid}")
         node.kill()

@@ -78,7 +78,13 @@ def add_member(cli: Cli, arguments: tuple[str, ...], *, peer_urls: str, learner:
             "up. Until then, a cluster that had one voter takes no writes, and a larger one may stop if it loses a "
             "member. Next time, use --learner, which avoids both.\n"
         )
-        click.echo(endpoints_text(response.members), err=True)
+        _show_endpoints(cli, response.members)
+
+
+def _show_endpoints(cli: Cli, members: tuple[Member, ...]) -> None:
+    """Print the voters' endpoints, unless a program reads the output, which ``docker exec -t`` merges with stderr."""
+    if cli.is_simple:
+        click.echo(endpoints_text(members), err=True)
 
 
 def _check_new_name(cli: Cli, name: str, urls: tuple[str, ...]) -> None:
@@ -108,7 +114,7 @@ def remove_member(cli: Cli, arguments: tuple[str, ...]) -> None:
     member_id = _member_id(cli, arguments)
     response = cli.client.member_remove(member_id)
     cli.show(MemberChange(member_id, "removed from", _cluster_id(cli), response))
-    click.echo(endpoints_text(response.members), err=True)
+    _show_endpoints(cli, response.members)
 
 
 @command("update", short_help="Updates a member in the cluster")
@@ -141,7 +147,7 @@ def promote_member(cli: Cli, arguments: tuple[str, ...]) -> None:
     member_id = _member_id(cli, arguments)
     response = cli.client.member_promote(member_id)
     cli.show(MemberChange(member_id, "promoted in", _cluster_id(cli), response))
-    click.echo(endpoints_text(response.members), err=True)
+    _show_endpoints(cli, response.members)
 
 
 def _urls(text: str) -> tuple[str, ...]:
