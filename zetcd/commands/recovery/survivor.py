@@ -61,6 +61,7 @@ def survivor_command(sources: tuple[Path, ...], wal_dir: str | None, *, is_json:
         lines = (
             *format_table([_COLUMNS, *map(member_row, found.members)]),
             "",
+            *(["The cluster still has a quorum."] if found.has_quorum else []),
             "To compare these copies with the archive and get a plan, run:",
             f"    {command}",
         )

@@ -94,3 +94,11 @@ def test_a_report_can_have_a_byte_order_mark(tmp_path):
     expected = survivor(report, "-w", "json").output
     report.write_text(report.read_text(), "utf-8-sig")
     assert survivor(report, "-w", "json").output == expected
+
+
+@pytest.mark.parametrize("has_quorum", [False, True])
+def test_a_quorum_is_named_as_the_reason_for_choosing_nobody(tmp_path, has_quorum):
+    found = Candidates("c1", (Candidate("b2", "b", Recoverable(9, 2)),), has_quorum=has_quorum)
+    (tmp_path / "b.json").write_bytes(msgspec.json.encode(found))
+    done = survivor(tmp_path / "b.json")
+    assert ("still has a quorum" in done.output, done.exit_code) == (has_quorum, int(has_quorum))
