@@ -41,7 +41,9 @@ add_library(zetcd::zetcd ALIAS zetcd)
 target_include_directories(zetcd PUBLIC
   $<BUILD_INTERFACE:${CMAKE_CURRENT_SOURCE_DIR}/include> $<INSTALL_INTERFACE:${CMAKE_INSTALL_INCLUDEDIR}>)
 target_link_libraries(zetcd PRIVATE PkgConfig::ZMQ Threads::Threads)
-set_target_properties(zetcd PROPERTIES VERSION ${PROJECT_VERSION} SOVERSION 0)
+# A minor release may enlarge the structs that callers allocate, so a program must not load another one's library.
+set_target_properties(zetcd PROPERTIES
+  VERSION ${PROJECT_VERSION} SOVERSION ${PROJECT_VERSION_MAJOR}.${PROJECT_VERSION_MINOR})
 
 # The prefix is relative to the file, because `cmake --install --prefix` and CPack choose another one.
 file(RELATIVE_PATH PC_PREFIX ${CMAKE_INSTALL_FULL_LIBDIR}/pkgconfig ${CMAKE_INSTALL_PREFIX})
