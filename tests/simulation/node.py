@@ -51,6 +51,7 @@ from zetcd.gateway.pending import Pending
 from zetcd.messages.base import Message
 from zetcd.messages.client import WATCH_CREDIT_INITIAL
 from zetcd.messages.codec import encode
+from zetcd.messages.damage import CheckpointNeeded
 from zetcd.messages.node import (
     ActorGone,
     ApplyWait,
@@ -260,6 +261,8 @@ class SimulatedNode:
         elif kind is CheckpointMark:
             self.world.note("checkpoint", f"{self.name} {message}")
             self._invariants.offered(self, message.snapshot)  # type: ignore[attr-defined]
+        elif isinstance(message, CheckpointNeeded) and message.is_optional:
+            self.world.note("awaits checkpoint", f"{self.name} {message}")
         elif kind is CheckpointMarked and to == SNAPSHOT:
             self.world.note("marked", f"{self.name} {message}")
             self._invariants.marked(self, message)  # type: ignore[arg-type]

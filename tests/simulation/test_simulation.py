@@ -37,6 +37,7 @@ _STALLS = 16
 #: A seed whose cluster has three founders.
 _THREE_MEMBERS = 2
 _KINDS = (
+    "awaits checkpoint",
     "change",
     "checkpoint",
     "chunk",

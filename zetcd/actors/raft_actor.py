@@ -89,6 +89,7 @@ from zetcd.messages.raft import (
     StorageAppendResp,
 )
 from zetcd.messages.snapshot import (
+    CatchUpAdvice,
     CheckpointMarked,
     SnapshotFetched,
     SnapshotFrame,
@@ -149,6 +150,7 @@ _Inbox = (
     | DigestQuery
     | DigestResult
     | CheckpointMarked
+    | CatchUpAdvice
     | SnapshotServer
     | SnapshotFetched
 )

@@ -144,6 +144,7 @@ class SnapshotActor(Actor):
             files,
             clock=clock,
             send_to_wal=lambda message: self.mailbox.send(WAL, message),
+            send_to_raft=to_raft,
             report_damage=self.report_damage,
             pauses=pauses,
         )

@@ -33,7 +33,7 @@ Message routes (sender → receiver: messages)
     raft    → all actors  LeaderInfo
     any actor → supervisor  DamageFound
     supervisor → raft, gateway  Repairing
-    raft    → snapshot    CheckpointNeeded
+    raft   ↔ snapshot     CheckpointNeeded; CatchUpAdvice
     any actor ↔ supervisor  ActorReport, Drained; Shutdown, ActorGone
 
 Guarantees

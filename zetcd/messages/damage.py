@@ -80,6 +80,8 @@ class CheckpointNeeded(Message, frozen=True, tag=162):
     """raft → snapshot, periodically: reports that a peer is waiting for a checkpoint at or after ``index``."""
 
     index: Index
+    #: Whether the peer waits only because of a `CatchUpAdvice`. Such a request is dropped if the advice has changed.
+    is_optional: bool = False
 
 
 class RepairCondition(Message, frozen=True):

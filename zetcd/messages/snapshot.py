@@ -7,7 +7,7 @@ fetches (Raft §7). Snapshots are transferred over a separate connection so that
 
 from __future__ import annotations
 
-from zetcd.common.scalars import Index, NodeID, Revision, Term
+from zetcd.common.scalars import Index, NodeID, Revision, Term, Ticks
 from zetcd.messages.base import Message
 from zetcd.messages.raft import InstallSnapshot, SnapshotMetadata
 
@@ -110,6 +110,17 @@ class SnapshotServer(Message, frozen=True, tag=223):
     """snapshot → raft: reports the URLs from which peers can fetch this member's checkpoints."""
 
     urls: tuple[str, ...]
+
+
+class CatchUpAdvice(Message, frozen=True, tag=382):
+    """snapshot → raft: says how a new member would catch up soonest. It is sent whenever it changes."""
+
+    #: The index of the latest marked checkpoint, or 0 if there is none.
+    index: Index = 0
+    #: How long a newer checkpoint is worth waiting for, or 0 if the log after ``index`` is cheaper.
+    wait_ticks: Ticks = 0
+    #: Whether the checkpoint at ``index`` is cheaper than the log before it.
+    replaces_log: bool = False
 
 
 class SnapshotFrame(Message, frozen=True, tag=252):

@@ -17,7 +17,7 @@ from zetcd.messages.damage import CheckpointNeeded
 from zetcd.messages.digest import DigestQuery, DigestResult
 from zetcd.messages.node import HashProgress, HashReply
 from zetcd.messages.raft import InstallSnapshot
-from zetcd.messages.snapshot import SnapshotFetch, SnapshotFetched, SnapshotServer
+from zetcd.messages.snapshot import CatchUpAdvice, SnapshotFetch, SnapshotFetched, SnapshotServer
 from zetcd.messages.storage import ApplyState
 from zetcd.runtime.mailbox import Address, Mailbox
 
@@ -35,6 +35,7 @@ class Snapshots:
         self._core: RawNode | None = None
         #: The URLs from which peers fetch this member's checkpoints. Empty while the snapshot actor is not running.
         self._urls: tuple[str, ...] = ()
+        self._advice = CatchUpAdvice()
         #: The state that the apply actor reported after it failed to read a checkpoint.
         self._failed_read_state: ApplyState | None = None
         #: The time at which the apply actor should retry the checkpoint that it failed to read.
@@ -46,6 +47,7 @@ class Snapshots:
         return Part(
             handlers(
                 on(SnapshotServer, self._on_server),
+                on(CatchUpAdvice, self._on_advice),
                 on(SnapshotFetched, self._on_fetched),
                 on_timed(ApplyState, self._on_apply_state),
             ),
@@ -54,10 +56,12 @@ class Snapshots:
 
     def core_started(self, core: RawNode) -> None:
         self._core = core
+        core.advise_catch_up(self._advice)
 
     def _neighbour_started(self, neighbour: Address) -> None:
         if neighbour == SNAPSHOT:
             self._urls = ()
+            self._on_advice(CatchUpAdvice())
         elif neighbour == APPLY:
             self._read_retry_at = NEVER
             self._suspect_state = None
@@ -96,6 +100,11 @@ class Snapshots:
     def _on_server(self, server: SnapshotServer) -> None:
         self._urls = server.urls
 
+    def _on_advice(self, advice: CatchUpAdvice) -> None:
+        self._advice = advice
+        if self._core is not None:
+            self._core.advise_catch_up(advice)
+
     def handle_offer(self, core: RawNode, offer: InstallSnapshot) -> None:
         """Handle a snapshot offer. If the snapshot is needed, fetch it before passing the offer to the core."""
         if not core.admits(offer):
@@ -123,6 +132,8 @@ class Snapshots:
         """
         if index := core.checkpoint_due():
             self._mailbox.send(SNAPSHOT, CheckpointNeeded(index))
+        elif core.has_waiting_peer:
+            self._mailbox.send(SNAPSHOT, CheckpointNeeded(self._advice.index + 1, is_optional=True))
         if self._suspect_state is not None and core.has_no_snapshot_source:
             structlog.get_logger().warning(
                 "replaying a suspect log, because no other voter is left"

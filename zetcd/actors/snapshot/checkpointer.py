@@ -12,6 +12,7 @@ member.
 
 from __future__ import annotations
 
+import math
 import sys
 from collections.abc import Callable
 from contextlib import closing
@@ -19,17 +20,31 @@ from pathlib import Path
 from typing import Final, NamedTuple
 
 import structlog
+from msgspec.structs import replace
 
 from zetcd.common.scalars import Index
 from zetcd.config import Config
 from zetcd.core.apply.tables import awaits_conversion, load_cluster_version
 from zetcd.core.checkpoint.checkpoint_format import CheckpointInfo, CheckpointName, parse_name
-from zetcd.core.checkpoint.policy import LogGrowth, PolicyOptions, is_due, kept_count
+from zetcd.core.checkpoint.policy import (
+    LogGrowth,
+    PolicyOptions,
+    is_due,
+    kept_count,
+    replaces_log,
+    worthwhile_wait,
+)
 from zetcd.core.mvcc.history import HistoryReader
-from zetcd.core.mvcc.state import load_consistent_index
+from zetcd.core.mvcc.state import load_state
 from zetcd.errors import Compacted, CorruptCheckpoint
 from zetcd.messages.damage import CheckpointVerified, DamageFound, Part
-from zetcd.messages.snapshot import CheckpointMark, CheckpointMarked, CheckpointsKept, LogSize
+from zetcd.messages.snapshot import (
+    CatchUpAdvice,
+    CheckpointMark,
+    CheckpointMarked,
+    CheckpointsKept,
+    LogSize,
+)
 from zetcd.runtime.clock import Clock
 from zetcd.runtime.files.archive_hold import requested_checkpoint
 from zetcd.runtime.files.checkpoint_tables import CheckpointSource
@@ -73,6 +88,8 @@ def _policy_options(config: Config) -> PolicyOptions:
         early_bytes_min=None if is_deferred else default.snapshot.log_bytes_min,
         checkpoints_kept=own.checkpoints_kept,
         catchup_entries=config.snapshot_catchup_entries,
+        write_bytes_per_second=own.write_bytes_per_second,
+        send_bytes_per_second=own.send_bytes_per_second,
     )
 
 
@@ -82,13 +99,14 @@ class Checkpointer:
     The owning actor passes in the wal actor's reports, and calls `advance` once per event loop iteration.
     """
 
-    def __init__(
+    def __init__(  # noqa: PLR0913 - what it works with, and whom it informs
         self,
         config: Config,
         files: CheckpointFiles,
         *,
         clock: Clock,
         send_to_wal: Callable[[CheckpointMark | CheckpointsKept | CheckpointVerified], bool],
+        send_to_raft: Callable[[CatchUpAdvice], bool],
         report_damage: Callable[[DamageFound], None],
         pauses: CheckpointPauses = PAUSES,
     ) -> None:
@@ -96,6 +114,8 @@ class Checkpointer:
         self._files = files
         self._clock = clock
         self._send = send_to_wal
+        self._send_to_raft = send_to_raft
+        self._tick_seconds = config.raft_tick_seconds()
         self._report_damage = report_damage
         self._pauses = pauses
         self._wal_dir = Path(config.wal_dir)
@@ -111,6 +131,12 @@ class Checkpointer:
         self._verified: CheckpointName | None = None
         #: The minimum checkpoint index that a peer needs; see `CheckpointNeeded.index`.
         self.peer_needed_index: Index = 0
+        #: The advice that the raft actor has.
+        self._advice = CatchUpAdvice()
+        #: Whether a peer has asked for the advised checkpoint since the last poll.
+        self._is_advice_taken = False
+        #: The size of the store at the last poll, in slices.
+        self._slices_count = 0
         self._applied_index: Index = 0
         self._draft: CheckpointDraft | None = None
         self._draft_started_at = 0.0
@@ -155,6 +181,23 @@ class Checkpointer:
         self._repair_index = 0
         self._next_mark = 0.0
 
+    def raft_started(self) -> None:
+        """Forget the advice that was sent to the previous incarnation of the raft actor."""
+        self._advice = CatchUpAdvice()
+
+    def follow_advice(self, index: Index) -> None:
+        """Begin a checkpoint at or after ``index`` for a waiting peer, if there is none and it is still advisable."""
+        if self._advice.wait_ticks and self._marked_index < index and self._is_idle():
+            self._is_advice_taken = True
+            self._next_poll = 0.0
+
+    def _advise(self, advice: CatchUpAdvice) -> None:
+        if advice != self._advice and self._send_to_raft(advice):
+            self._advice = advice
+
+    def _withdraw_advice(self) -> None:
+        self._advise(replace(self._advice, wait_ticks=0))
+
     def before_store_close(self) -> None:
         """Abort any copy in progress, because the store is about to be closed."""
         if self._draft is not None and self._draft.is_copying:
@@ -164,6 +207,9 @@ class Checkpointer:
     def log_size(self, size: LogSize) -> None:
         """Record how much the log has grown since the newest checkpoint mark."""
         self._log_size = size
+        if size.pause_seconds * self._slices_count > self._advice.wait_ticks * self._tick_seconds:
+            # The disk has become so slow that the pauses would make the checkpoint late.
+            self._withdraw_advice()
         if size.repair_index != self._repair_index:
             self._repair_index = size.repair_index
             self._verified = None
@@ -245,11 +291,13 @@ class Checkpointer:
     def _poll(self, store: CheckpointSource | None, now: float) -> None:
         """Start a checkpoint if one is due, or verify an existing checkpoint that is not marked yet."""
         self._next_poll = now + self._pauses.poll
+        is_advice_taken, self._is_advice_taken = self._is_advice_taken, False
         size = self._log_size
         if size is None or store is None:
             return
         with store.read() as transaction:
-            self._applied_index = load_consistent_index(transaction)
+            state = load_state(transaction)
+            self._applied_index = state.consistent_index
             version = load_cluster_version(transaction)[0]
             if awaits_conversion(transaction):
                 # Wait until the store has been converted, because a downgrade relies on the next checkpoint being
@@ -271,6 +319,7 @@ class Checkpointer:
             return
         content = None if newest is None else newest.description.content
         used_bytes = store.size().used_bytes
+        self._slices_count = used_bytes // self._files.slice_bytes
         growth = LogGrowth(
             applied_index=self._applied_index,
             marked_index=size.marked_index,
@@ -283,12 +332,17 @@ class Checkpointer:
             first_index=size.first_index,
             free_bytes=self._free_bytes(),
             used_bytes=used_bytes,
+            log_bytes=sum(end for _, end in size.segments),
+            revision=state.current_revision,
+            checkpoint_revision=0 if newest is None else newest.description.revision,
         )
+        wait_ticks = math.ceil(worthwhile_wait(growth, self._options) / self._tick_seconds)
+        self._advise(CatchUpAdvice(index, wait_ticks, replaces_log(growth, self._options)))
         is_wanted = any(
             index < each <= self._applied_index
             for each in (requested_checkpoint(self._wal_dir), self._floor, self.peer_needed_index)
         )
-        if is_wanted or is_due(growth, self._options):
+        if is_wanted or (is_advice_taken and wait_ticks) or is_due(growth, self._options):
             self._begin_unless_converting(store, version, now)
 
     def _free_bytes(self) -> int:
@@ -429,6 +483,7 @@ class Checkpointer:
     def _abort(self, error: OSError, now: float) -> None:
         """Abandon the checkpoint after an error such as a full disk. The data is still safe in the log."""
         self._drop_draft()
+        self._withdraw_advice()
         self.failed_count += 1
         # Retry sooner if the directory was deleted, because the member then has no checkpoint at all.
         is_removed = isinstance(error, FileNotFoundError)

@@ -108,7 +108,16 @@ def checkpoint_part(checkpointer: Checkpointer, store: StoreView) -> Part:
     """Return the actor part that creates checkpoints and asks the wal actor to mark them in the log."""
 
     def on_wanted(wanted: CheckpointNeeded) -> None:
-        checkpointer.peer_needed_index = wanted.index
+        if wanted.is_optional:
+            checkpointer.follow_advice(wanted.index)
+        else:
+            checkpointer.peer_needed_index = wanted.index
+
+    def started(neighbour: Address) -> None:
+        if neighbour == WAL:
+            checkpointer.wal_started()
+        elif neighbour == RAFT:
+            checkpointer.raft_started()
 
     store.before_close.append(checkpointer.before_store_close)
     return Part(
@@ -117,7 +126,7 @@ def checkpoint_part(checkpointer: Checkpointer, store: StoreView) -> Part:
             on(CheckpointMarked, checkpointer.marked),
             on(CheckpointNeeded, on_wanted),
         ),
-        neighbour_started=lambda each: checkpointer.wal_started() if each == WAL else None,
+        neighbour_started=started,
         advance=lambda now: checkpointer.advance(store.source, now),
         wake_at=checkpointer.wake_at,
         metrics=lambda: (

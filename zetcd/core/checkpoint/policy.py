@@ -11,6 +11,9 @@ An early checkpoint is optional, so it is skipped if it would take space that th
 Only applied entries count toward log growth, because a checkpoint taken during log replay covers only the entries
 applied so far.
 
+A new member has to replay the log after the checkpoint that it gets. `worthwhile_wait` and `replaces_log` estimate
+whether another start would be faster (see `zetcd.core.raft.catch_up`), and prefer the log when in doubt.
+
 Worked example with the defaults (a ``snapshot-count`` of 10,000 entries and at least 64 MiB of log)
 
     ==========  ==========  =========  =============  ====  =========================
@@ -28,11 +31,12 @@ Worked example with the defaults (a ``snapshot-count`` of 10,000 entries and at 
 
 from __future__ import annotations
 
+import math
 import sys
 from dataclasses import dataclass
 from typing import Final, NamedTuple
 
-from zetcd.common.scalars import Index
+from zetcd.common.scalars import Index, Revision
 
 #: A checkpoint is due only after the log has grown by at least ``copy_bytes / COPY_SHARE``.
 COPY_SHARE: Final = 4
@@ -43,6 +47,16 @@ _FREE_SHARE: Final = 10
 #: By default, a store of this size or smaller retains two checkpoints and the corresponding log. A larger store retains
 #: only one checkpoint to save space.
 SMALL_STORE_BYTES: Final = 128 * 1024 * 1024
+#: About how fast a new member receives and applies the log.
+_REPLAY_BYTES_PER_SECOND: Final = 64 * 1024 * 1024
+#: How much longer a revision takes to replay than to copy and load, beyond the time for its bytes.
+_REVISION_SECONDS: Final = 10e-6
+#: The log bytes of the smallest revision. Any further revisions come from a bump, which takes no time.
+_REVISION_BYTES_MIN: Final = 32
+#: The fixed costs of a snapshot are taken to equal a replay of ``log_bytes_min / _FIXED_COST_SHARE``.
+_FIXED_COST_SHARE: Final = 2
+#: The time that the actors may need to request a checkpoint and to mark it.
+_REQUEST_SECONDS: Final = 1
 
 
 @dataclass(frozen=True, slots=True)
@@ -61,6 +75,9 @@ class PolicyOptions:
     checkpoints_kept: int = 0
     #: The number of entries that the log retains before a checkpoint.
     catchup_entries: int = 0
+    #: The rate limits for writing a checkpoint or reading it back, and for sending it.
+    write_bytes_per_second: int = sys.maxsize
+    send_bytes_per_second: int = sys.maxsize
 
 
 class LogGrowth(NamedTuple):
@@ -88,6 +105,11 @@ class LogGrowth(NamedTuple):
     free_bytes: int = sys.maxsize
     #: The bytes in use in the store, whose large values are compressed. A checkpoint's file is no larger.
     used_bytes: int = sys.maxsize
+    #: Size in bytes of the whole log.
+    log_bytes: int = 0
+    #: The revisions of the store and of the newest checkpoint.
+    revision: Revision = 0
+    checkpoint_revision: Revision = 0
 
 
 def kept_count(configured: int, store_bytes: int) -> int:
@@ -104,9 +126,7 @@ def is_due(growth: LogGrowth, options: PolicyOptions) -> bool:
         # checkpoint is needed so that the store can be rebuilt.
         return growth.applied_index >= growth.marked_index
     entries = growth.applied_index - growth.marked_index
-    log_bytes = growth.bytes_since_mark
-    if growth.last_index > growth.applied_index:
-        log_bytes = log_bytes * entries // max(1, growth.last_index - growth.marked_index)
+    log_bytes = _applied_bytes(growth)
     if log_bytes < max(options.log_bytes_min, growth.copy_bytes // COPY_SHARE):
         return False
     if entries >= options.entries_min or log_bytes >= options.log_bytes_max:
@@ -117,6 +137,45 @@ def is_due(growth: LogGrowth, options: PolicyOptions) -> bool:
         not growth.is_disk_slow and log_bytes >= growth.file_bytes
     )
     return is_worthwhile and _has_room(growth, options, log_bytes)
+
+
+def worthwhile_wait(growth: LogGrowth, options: PolicyOptions) -> int:
+    """Return how many seconds a new member should wait for a fresh checkpoint, or 0 if the log is cheaper."""
+    is_current = growth.marked_index == growth.checkpoint_index < growth.applied_index
+    log_bytes = _applied_bytes(growth)
+    if not is_current or growth.is_disk_slow or not _has_room(growth, options, log_bytes):
+        return 0
+    replay = _replay_seconds(log_bytes, growth.revision - growth.checkpoint_revision, options)
+    # The checkpoint is written and read back. The member would otherwise fetch the previous one.
+    making = 2 * growth.used_bytes / options.write_bytes_per_second
+    sending = max(0, growth.used_bytes - growth.file_bytes) / options.send_bytes_per_second
+    # Allow twice the estimate, because a busy machine is slower at both.
+    return _REQUEST_SECONDS + math.ceil(2 * replay) if making + sending < replay else 0
+
+
+def replaces_log(growth: LogGrowth, options: PolicyOptions) -> bool:
+    """Return whether a new member should get the newest checkpoint, although the log is complete without it."""
+    log_bytes = growth.log_bytes - growth.bytes_since_mark
+    if growth.first_index > 1 or not 0 < growth.file_bytes < log_bytes:
+        return False
+    # Loading the checkpoint takes about as long as sending it.
+    fetching = 2 * growth.file_bytes / options.send_bytes_per_second
+    return fetching < _replay_seconds(log_bytes, growth.checkpoint_revision, options)
+
+
+def _replay_seconds(log_bytes: int, revisions: int, options: PolicyOptions) -> float:
+    """Estimate the time that a new member saves by skipping a part of the log."""
+    revisions = min(revisions, log_bytes // _REVISION_BYTES_MIN)
+    saved_bytes = log_bytes - options.log_bytes_min // _FIXED_COST_SHARE
+    return saved_bytes / _REPLAY_BYTES_PER_SECOND + revisions * _REVISION_SECONDS
+
+
+def _applied_bytes(growth: LogGrowth) -> int:
+    """Estimate how many bytes of the log after the mark have been applied."""
+    if growth.last_index <= growth.applied_index:
+        return growth.bytes_since_mark
+    entries = growth.applied_index - growth.marked_index
+    return growth.bytes_since_mark * entries // max(1, growth.last_index - growth.marked_index)
 
 
 def _has_room(growth: LogGrowth, options: PolicyOptions, log_bytes: int) -> bool:

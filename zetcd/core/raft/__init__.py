@@ -55,6 +55,7 @@ Module overview
     `history`      identifies a message's cluster history and handles conflicting histories
     `old_logs`     detects outdated logs               `divergence`       detects conflicting committed entries
     `refill`       provides a snapshot to a member that has lost its store but still has its log
+    `catch_up`     sends a fresh snapshot instead of a long log
     `sync_probe`   finds out which voters can sync before a leader gives up leadership
     `lone_member`  reduces the cluster to one member when the others are lost
     `fitness`      whether this member can lead        `liveness`         detects unresponsive wal and apply actors

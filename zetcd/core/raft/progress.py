@@ -80,6 +80,7 @@ class Progress:
         "steady_since",
         "target_at",
         "target_index",
+        "waits_until",
         "wanted_snapshot",
         "wants_commit_updates",
     )
@@ -144,6 +145,8 @@ class Progress:
         self.pending_snapshot: Index = 0
         #: The snapshot index that the peer requested in its latest `HeartbeatResp`.
         self.wanted_snapshot: Index = 0
+        #: The tick at which the peer's wait for a fresh checkpoint ends, or None if it has not waited (`catch_up`).
+        self.waits_until: Ticks | None = None
         #: The snapshot most recently offered to the peer.
         self.offered_snapshot: SnapshotMetadata | None = None
         #: While the peer catches up from a snapshot, the entries after this index are retained. The value is 0 if no

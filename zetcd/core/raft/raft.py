@@ -60,6 +60,7 @@ from zetcd.messages.raft import (
     Vote,
     VoteResp,
 )
+from zetcd.messages.snapshot import CatchUpAdvice
 
 if TYPE_CHECKING:
     from collections.abc import Callable
@@ -91,6 +92,7 @@ class Raft:
 
     __slots__ = (
         "applying",
+        "catch_up_advice",
         "conf",
         "conf_index",
         "dropped",
@@ -189,6 +191,7 @@ class Raft:
         self.preference = Preference()
         #: The latest snapshot that is available to send to peers, or None if there is none yet.
         self.snapshot: SnapshotMetadata | None = start.snapshot if start.snapshot.index else None
+        self.catch_up_advice = CatchUpAdvice()
 
         self.applying = ApplyTracker()
         self._load_snapshot_if_needed(start)

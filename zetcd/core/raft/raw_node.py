@@ -10,6 +10,7 @@ from typing import TYPE_CHECKING
 
 from zetcd.core.raft import (
     applying,
+    catch_up,
     divergence,
     election,
     fitness,
@@ -48,6 +49,7 @@ if TYPE_CHECKING:
         PeerMessage,
         SnapshotMetadata,
     )
+    from zetcd.messages.snapshot import CatchUpAdvice
     from zetcd.messages.storage import ApplyState, LogReadResp
 
 
@@ -211,6 +213,16 @@ class RawNode:
     def checkpoint_due(self) -> Index:
         """Return the minimum checkpoint index that peers need from this leader, or 0 if no peer is waiting."""
         return refill.checkpoint_due(self._raft)
+
+    def advise_catch_up(self, advice: CatchUpAdvice) -> None:
+        """Record how a peer that is far behind would catch up soonest (see `catch_up`)."""
+        self._raft.catch_up_advice = advice
+
+    @property
+    def has_waiting_peer(self) -> bool:
+        """Whether a peer is waiting for the fresh checkpoint that was advised."""
+        r = self._raft
+        return any(catch_up.is_waiting(r, each) for each in r.progress.values())
 
     def report_snapshot(self, peer: NodeID, *, is_ok: bool) -> None:
         """Record the result of sending a snapshot to ``peer``."""

@@ -10,7 +10,7 @@ from typing import TYPE_CHECKING, Final
 
 from msgspec.structs import replace
 
-from zetcd.core.raft import heartbeat, old_logs, priority, quorum, read_only, recovery
+from zetcd.core.raft import catch_up, heartbeat, old_logs, priority, quorum, read_only, recovery
 from zetcd.core.raft.log_tail import entries_bytes, limit_bytes
 from zetcd.core.raft.progress import ProgressState
 from zetcd.core.raft.status import UnackedAppend
@@ -95,7 +95,7 @@ def _send_append(r: Raft, peer: NodeID, progress: Progress) -> None:
     log = r.log
     prev_index = progress.next_index - 1
     prev_term = log.term_at(prev_index)
-    if prev_term is None:
+    if prev_term is None or (prev_index == 0 and catch_up.skips_log(r, progress)):
         _send_snapshot(r, peer, progress)
         return
     entries: Sequence[LogEntry] = ()
@@ -151,11 +151,12 @@ def _emit_append(
 
 
 def _send_snapshot(r: Raft, peer: NodeID, progress: Progress) -> None:
-    """Offer the newest snapshot to a peer that needs compacted entries (Raft §7)."""
+    """Offer the newest snapshot to a peer that needs compacted entries (Raft §7), or skips the log (`catch_up`)."""
     snapshot = r.snapshot
     # Skip an unresponsive peer. It would be unable to fetch the snapshot, and would receive no entries while the offer
     # is pending.
-    if snapshot is None or snapshot.index < r.log.snapshot_index or not progress.recent_active:
+    is_paused = not progress.recent_active or catch_up.waits_for_checkpoint(r, progress)
+    if is_paused or snapshot is None or snapshot.index < r.log.snapshot_index:
         if progress.state is ProgressState.REPLICATE:
             progress.become_probe()
         progress.is_probe_sent = True
@@ -190,14 +191,17 @@ def resend_snapshot_offers(r: Raft) -> None:
 
 
 def handle_snapshot_failed(r: Raft, m: SnapshotFailed) -> None:
-    """Offer a newer snapshot, if one is available, to a peer that failed to fetch the previous one."""
+    """Send the log or a newer snapshot, if either is available, to a peer that failed to fetch a snapshot."""
     progress = r.progress.get(m.sender)
     if progress is None:
         return
     progress.recent_active = True
-    # If there is no newer snapshot, wait for the next periodic offer.
-    is_newer = r.snapshot is not None and r.snapshot.index > m.index
-    if progress.pending_snapshot == m.index and is_newer:
+    if progress.pending_snapshot != m.index:
+        return
+    # If there is neither, wait for the next periodic offer.
+    if r.log.snapshot_index == 0:
+        report_snapshot(r, m.sender, is_ok=False)
+    elif r.snapshot is not None and r.snapshot.index > m.index:
         _send_snapshot(r, m.sender, progress)
 
 
@@ -350,7 +354,7 @@ def unacked_appends(r: Raft) -> list[UnackedAppend]:
     """Return the oldest unacknowledged message for each peer that has one."""
     awaited: list[UnackedAppend] = []
     for peer, progress in r.progress.items():
-        if progress.state is ProgressState.PROBE:
+        if progress.state is ProgressState.PROBE and not catch_up.is_waiting(r, progress):
             awaited.append(UnackedAppend(peer, progress.match_index, progress.next_index, 0))
         elif len(progress.inflights):
             index, bytes_count = progress.inflights.oldest()

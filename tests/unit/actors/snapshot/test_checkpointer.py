@@ -19,7 +19,13 @@ from zetcd.core.mvcc.state import load_state, save_state
 from zetcd.errors import CorruptCheckpoint
 from zetcd.messages.damage import DamageFound, Part
 from zetcd.messages.raft import ConfState, SnapshotMetadata
-from zetcd.messages.snapshot import CheckpointMark, CheckpointMarked, CheckpointsKept, LogSize
+from zetcd.messages.snapshot import (
+    CatchUpAdvice,
+    CheckpointMark,
+    CheckpointMarked,
+    CheckpointsKept,
+    LogSize,
+)
 from zetcd.runtime.files.archive_hold import ArchiveHold, write_summary
 from zetcd.runtime.files.checkpoints import CheckpointFiles, TablesDescription
 
@@ -98,6 +104,7 @@ class Bench:
         #: The indexes reported to the wal actor, above which the retained checkpoints still need the log.
         self.kept: list[int] = []
         self.is_wal_there = True
+        self.advice: list[CatchUpAdvice] = []
         self.damage: list[DamageFound] = []
         self.checkpointer = self.restarted()
 
@@ -113,6 +120,7 @@ class Bench:
             self.files,
             clock=self.clock,
             send_to_wal=self._send,
+            send_to_raft=self._advise,
             report_damage=self.damage.append,
             pauses=CheckpointPauses(),
         )
@@ -123,6 +131,10 @@ class Bench:
         else:
             self.kept.append(message.index)
         return self.is_wal_there
+
+    def _advise(self, advice: CatchUpAdvice) -> bool:
+        self.advice.append(advice)
+        return True
 
     def log(self, marked_index: int = 0) -> None:
         self.checkpointer.log_size(LogSize(0, marked_index, 1000))
@@ -431,3 +443,57 @@ def test_what_wal_could_not_be_told_is_said_again(bench: Bench) -> None:
     bench.log()
     bench.log()
     assert bench.kept == [0, 0]
+
+
+def advised(bench: Bench) -> Bench:
+    """Let the log grow until a fresh checkpoint is cheaper for a new member, although none is due."""
+    bench.store.apply(5)
+    bench.log()
+    bench.turns(12)
+    assert (bench.indexes(), [each.wait_ticks > 0 for each in bench.advice]) == ([], [True])
+    return bench
+
+
+def test_an_advised_checkpoint_is_made_once_for_a_peer_that_waits(bench: Bench) -> None:
+    advised(bench).checkpointer.follow_advice(1)
+    bench.turns(12)
+    bench.checkpointer.marked(CheckpointMarked(bench.marks[0].snapshot, 1))
+    bench.store.apply(9)
+    bench.log(5)
+    bench.checkpointer.follow_advice(1)
+    bench.turns(12)
+    assert bench.indexes() == [5]
+
+
+def test_a_slow_disk_withdraws_the_advice_and_gets_no_checkpoint(bench: Bench) -> None:
+    advised(bench).checkpointer.follow_advice(1)
+    bench.checkpointer.log_size(LogSize(0, 0, 1000, pause_seconds=0.05))
+    bench.turns(12)
+    assert (bench.indexes(), bench.advice[-1].wait_ticks) == ([], 0)
+
+
+@pytest.mark.parametrize(("pause", "is_awaited"), [(0.05, True), (0.6, False)])
+def test_a_begun_checkpoint_is_awaited_unless_pauses_make_it_late(bench, pause, is_awaited):
+    advised(bench).checkpointer.follow_advice(1)
+    bench.turns(1)
+    bench.checkpointer.log_size(LogSize(0, 0, 1000, pause_seconds=pause))
+    assert (bench.advice[-1].wait_ticks > 0) is is_awaited
+
+
+def test_an_advised_checkpoint_that_fails_is_withdrawn_and_not_repeated(bench: Bench) -> None:
+    advised(bench).checkpointer.follow_advice(1)
+    bench.turns(1)
+    bench.disk.unlink(bench.files.path("own.partial"))
+    while not bench.checkpointer.failed_count:
+        bench.turns(1)
+        assert bench.indexes() == []
+    assert bench.advice[-1].wait_ticks == 0
+    bench.checkpointer.follow_advice(1)
+    bench.turns(12)
+    assert bench.indexes() == []
+
+
+def test_a_restarted_raft_actor_is_advised_again(bench: Bench) -> None:
+    advised(bench).checkpointer.raft_started()
+    bench.turns(2)
+    assert bench.advice == [bench.advice[0]] * 2

@@ -3,10 +3,18 @@
 from __future__ import annotations
 
 import random
+from dataclasses import replace
 
 import pytest
 
-from zetcd.core.checkpoint.policy import LogGrowth, PolicyOptions, is_due, kept_count
+from zetcd.core.checkpoint.policy import (
+    LogGrowth,
+    PolicyOptions,
+    is_due,
+    kept_count,
+    replaces_log,
+    worthwhile_wait,
+)
 
 MIB = 1 << 20
 OPTIONS = PolicyOptions(entries_min=10_000, log_bytes_min=64 * MIB, log_bytes_max=1024 * MIB)
@@ -140,3 +148,53 @@ def test_checkpoints_write_at_most_four_times_the_log(seed: int) -> None:
             marked, since_mark = index, 0
     assert checkpoints > 0
     assert checkpoints <= 4 * log_bytes
+
+
+PACED = replace(EARLY, write_bytes_per_second=64 * MIB, send_bytes_per_second=64 * MIB)
+#: A store of 10 MiB, with 60 MiB of log after its checkpoint.
+CHURNED = LogGrowth(
+    applied_index=900,
+    marked_index=500,
+    bytes_since_mark=60 * MIB,
+    checkpoint_index=500,
+    copy_bytes=10 * MIB,
+    file_bytes=8 * MIB,
+    used_bytes=10 * MIB,
+)
+
+
+@pytest.mark.parametrize(
+    ("changes", "waits"),
+    [
+        pytest.param({}, True, id="a small store under churn"),
+        pytest.param({"used_bytes": 60 * MIB}, False, id="the store holds the whole log"),
+        pytest.param({"used_bytes": 60 * MIB, "revision": 400_000}, True, id="small values"),
+        pytest.param({"used_bytes": 2000 * MIB, "revision": 10**9}, False, id="a bump"),
+        pytest.param({"bytes_since_mark": 7 * MIB, "used_bytes": MIB}, False, id="a short log"),
+        pytest.param({"last_index": 5_000}, False, id="little is applied"),
+        pytest.param({"checkpoint_index": 800}, False, id="a newer one awaits its mark"),
+        pytest.param({"is_disk_slow": True}, False, id="a slow disk"),
+        pytest.param({"free_bytes": 100 * MIB}, False, id="a nearly full disk"),
+    ],
+)
+def test_a_new_member_waits_only_for_a_cheaper_checkpoint(changes, waits) -> None:
+    assert (worthwhile_wait(CHURNED._replace(**changes), PACED) > 0) is waits
+
+
+@pytest.mark.parametrize("limit", ["write_bytes_per_second", "send_bytes_per_second"])
+def test_a_low_rate_limit_favors_the_log(limit: str) -> None:
+    assert worthwhile_wait(CHURNED, replace(PACED, **{limit: MIB})) == 0
+
+
+@pytest.mark.parametrize(
+    ("changes", "replaces"),
+    [
+        pytest.param({}, True, id="a long log"),
+        pytest.param({"file_bytes": 0}, False, id="no checkpoint"),
+        pytest.param({"file_bytes": 70 * MIB}, False, id="values that do not compress"),
+        pytest.param({"file_bytes": 99 * MIB, "checkpoint_revision": 10**6}, False, id="larger"),
+    ],
+)
+def test_a_checkpoint_replaces_a_whole_log_only_if_it_is_smaller(changes, replaces) -> None:
+    growth = CHURNED._replace(log_bytes=140 * MIB, first_index=1, **changes)
+    assert replaces_log(growth, PACED) is replaces
