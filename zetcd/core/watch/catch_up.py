@@ -11,6 +11,7 @@ and reads nothing else. Otherwise, each of many groups of watchers would read th
 from __future__ import annotations
 
 from itertools import islice
+from operator import attrgetter
 from typing import TYPE_CHECKING
 
 from zetcd.common.scalars import ChangeID, Revision
@@ -19,7 +20,7 @@ from zetcd.core.watch.dispatch import SpanComposer, matches, revision_bytes
 from zetcd.core.watch.request import cancel_compacted
 from zetcd.core.watch.response import Composer
 from zetcd.core.watch.stream import Stream
-from zetcd.core.watch.watcher import Watcher
+from zetcd.core.watch.watcher import KeyRange, Watcher
 from zetcd.core.watch.watcher_group import WatcherGroup
 from zetcd.messages.node import RevisionEvents
 
@@ -205,15 +206,19 @@ def _look_up(
     """Return the changes that a round has to read, or None for all, and the last revision that it covers."""
     revisions_max, last = hub.options.sync_revisions_max, hub.history.current_revision
     window_last = min(first + revisions_max - 1, last)
-    ranges = dict.fromkeys([watcher.key_range for watcher in chosen])
+    # The busiest ranges go first. Otherwise, every round could look up all the others in vain.
+    ranges: dict[KeyRange, Watcher] = {}
+    for each in sorted(chosen, key=attrgetter("failed_span")):
+        ranges.setdefault(each.key_range, each)
     found: list[ChangeID] = []
-    for done, key_range in enumerate(ranges):
+    for done, (key_range, watcher) in enumerate(ranges.items()):
         rows_expected = len(ranges) * (1 + len(found) // max(done, 1))
         while last - first >= max(revisions_max, _LOOKUP_GAIN_MIN * rows_expected):
             changes = hub.history.changes(key_range, first, last, LOOKUP_MAX)
             if changes is not None:
                 found += changes
                 break
+            watcher.failed_span = last - first + 1
             # A shorter span of revisions may have few enough changes.
             last = (first + last) // 2
         else:

@@ -5,6 +5,7 @@ A watcher must remain independent of how its events are encoded and where they a
 
 from __future__ import annotations
 
+import sys
 from enum import IntEnum
 from itertools import product
 from typing import TYPE_CHECKING, Final, NamedTuple
@@ -99,6 +100,7 @@ class Watcher:
 
     __slots__ = (
         "collection",
+        "failed_span",
         "fan_out",
         "had_events",
         "is_shortened",
@@ -143,6 +145,8 @@ class Watcher:
         self.had_events = False
         #: Whether the current catch-up has proved too long for one response in a crowded `Budget`.
         self.is_shortened = False
+        #: The number of revisions in the latest index lookup that found too many keys or changes in this range.
+        self.failed_span = sys.maxsize
         #: The number of synced watchers on this range, at its latest live event or when they all became unsynced.
         self.fan_out = 1
         #: Chunks that could not be sent, in order.

@@ -157,3 +157,18 @@ def test_a_round_that_uses_the_index_is_bounded_too() -> None:
     (response,) = [each for each in stage.turn() if each.events]
     assert (len(response.events), response.header.revision) == (3, 22)
     assert stage.store.work == 1 + 3
+
+
+@pytest.mark.parametrize("busy_keys", [1, 20], ids=["a busy key", "a wide range"])
+def test_one_busy_range_does_not_make_every_round_look_up_the_others(busy_keys: int) -> None:
+    stage = Stage(sync_revisions_max=20)
+    for at in range(400):
+        stage.put(b"busy/%d" % (at % busy_keys))
+    stage.settle()
+    for number in range(20):
+        stage.say(WatchCreateRequest(1, b"quiet/%d" % number, start_revision=2))
+    stage.say(WatchCreateRequest(1, b"busy/", b"busy0", 2))
+    stage.say(WatchCredit(1, 60_000, 1 << 25))
+    assert [revision for revision, _ in events_of(stage.settle(), 20)] == list(range(2, 402))
+    # A scan alone reads 400 events, in 20 rounds.
+    assert stage.store.work <= 400 + 5 * 20
