@@ -201,8 +201,8 @@ def _id_of(cli: Cli, text: str, error_text: str) -> int:
             f"{each.id:x} at {quote(','.join(each.peer_urls))}" for each in unstarted
         )
         raise bad_arguments(
-            f"no member is named {quote(text)}. Members have no name until they first start, so specify "
-            f"unstarted members by ID: {listed}"
+            f"no member is named {quote(text)}. Members have no name until they have started and caught up, so "
+            f"wait, or specify one by its ID: {listed}"
         )
     known = ", ".join(quote(each.name) if each.name else f"{each.id:x}" for each in members)
     raise bad_arguments(
