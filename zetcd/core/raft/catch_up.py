@@ -55,14 +55,15 @@ def _may_deviate(r: Raft, progress: Progress) -> bool:
     """Return whether the peer has had no offer yet, and the other voters can commit without it.
 
     A voter acknowledges entries before it has applied them, so the log may restore a quorum sooner.
+    A voter whose disk has stalled still answers heartbeats, but reports a backlog and does not count.
     """
-    since = r.fitness.now - r.options.election_ticks
+    since = max(1, r.fitness.now - r.options.election_ticks)
     others = [
         peer
         for peer, each in r.progress.items()
         if each is not progress
         and each.state is ProgressState.REPLICATE
-        and each.heard_at >= since
+        and each.no_backlog_at >= since
         and not each.recovering_log_id
     ]
     has_quorum = quorum.has_majority(r.conf.voters, {r.node_id, *others})

@@ -31,6 +31,7 @@ class Leader:
         self.node: RawNode = leader_of(start_of(1, 1, 1, 1, snapshot=(old, min(old, 1))))
         self.node.advise_catch_up(advice or CatchUpAdvice(old, WAIT))
         self.is_other_up = True
+        self.is_other_stalled = False
         last = self.node.last_index
         acknowledge(self.node, last, 2)
         self.node.step(AppendResp(NEW, 1, self.node.term, last - 1, rejected=True))
@@ -46,7 +47,7 @@ class Leader:
         for _ in range(ticks):
             node.tick()
             if self.is_other_up:
-                node.step(HeartbeatResp(2, 1, node.term))
+                node.step(HeartbeatResp(2, 1, node.term, has_backlog=self.is_other_stalled))
             node.step(HeartbeatResp(NEW, 1, node.term))
             for each in persist(node):
                 if each.to == NEW and isinstance(each, InstallSnapshot):
@@ -94,6 +95,14 @@ def test_the_wait_ends_when_the_quorum_needs_the_peer(old: int) -> None:
     assert leader.first_sent(3) is None
     leader.is_other_up = False
     assert leader.first_sent(11) == old
+
+
+@both_logs
+def test_a_voter_whose_disk_has_stalled_does_not_stand_in_for_the_peer(old: int) -> None:
+    leader = Leader(old)
+    assert leader.first_sent(3) is None
+    leader.is_other_stalled = True
+    assert leader.first_sent(1) == old
 
 
 def test_an_existing_checkpoint_replaces_the_log_only_if_that_is_advised() -> None:
