@@ -124,7 +124,8 @@ def test_the_deletion_of_a_role_pauses_between_users():
     member.ask(*[UserGrantRoleRequest(f"u{it}", "r") for it in range(99)])
     entry = member.entry(RoleDeleteRequest("r"))
     output = member.applier.apply_entries([entry], 0.0, lambda: pauses.append(1) or 0.0)
-    assert (output.counts.errors, len(pauses)) == (0, (1 + 2 * 99) // 10)
+    # The first deletion reads all users, and then reads and writes those who have the role.
+    assert (output.counts.errors, len(pauses)) == (0, (1 + 3 * 99) // 10)
 
 
 def test_a_response_that_nobody_waits_for_any_more_is_not_built():
