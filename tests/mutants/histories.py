@@ -94,7 +94,12 @@ HISTORIES: Final = (
         "former member is heard",
         "a member of the history before a restore gets the votes of the restored members",
         _EVERYBODY_IS_HEARD,
-        _meeting(1),
+        NamedTests(
+            (
+                "tests/unit/core/raft/test_history.py::test_a_former_member_gets_no_vote_from_a_restored_cluster",
+            ),
+            "a restore raises the term far above that of any former member in the simulator",
+        ),
     ),
     Mutant(
         "former member is heard, searched",
