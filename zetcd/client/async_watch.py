@@ -65,6 +65,11 @@ class AsyncWatch:
         return self._stream.is_closed
 
     @property
+    def interruption(self) -> ZetcdError | None:
+        """The error that has interrupted the watch, or None unless it is waiting to resume."""
+        return None if self._stream.stream_id else self._stream.last_error
+
+    @property
     def created_revision(self) -> Revision:
         """The store's revision when the watch was first created."""
         return self._stream.created_revision

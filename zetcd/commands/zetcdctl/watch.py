@@ -114,10 +114,10 @@ def _responses(cli: Cli, watch: Watch) -> Iterator[WatchResponse]:
     while not watch.is_closed:
         if (response := watch.next(cli.flags.command_timeout)) is not None:
             yield response
-        checks_failed = 0 if watch._stream.stream_id else checks_failed + 1
+        checks_failed = checks_failed + 1 if watch.interruption else 0
         if checks_failed == _CHECKS_BEFORE_WARNING:
             warn(
-                f"the watch is still reconnecting: {watch._stream.last_error}. If members were replaced, "
+                f"the watch is still reconnecting: {watch.interruption}. If members were replaced, "
                 f"run it with their --endpoints and --rev {watch.next_revision}."
             )
 
