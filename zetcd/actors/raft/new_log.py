@@ -49,8 +49,8 @@ _OLDER_HISTORY: Final = (
     "cluster. It cannot vote until it has caught up with that cluster's leader, and there is no leader"
 )
 _NO_LEADER: Final = (
-    "this member has lost its data directory. It cannot vote until it has caught up with a leader, and "
-    "there is no leader"
+    "this member is new, or has lost its data directory. It cannot vote until it has caught up with a "
+    "leader, and there is no leader"
 )
 _NO_LEADER_ADVICE: Final = (
     "start the missing members. If a majority of the members have lost their data directories, stop all members "
