@@ -2,7 +2,7 @@
 
 Invariants
     - The function is canceled while its lease is still certain to last for the grace period.
-    - The lease is renewed, and the key is kept, until the function has ended.
+    - The key is kept until the function has ended, unless the lease may have expired before.
 """
 
 from __future__ import annotations

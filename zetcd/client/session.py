@@ -387,7 +387,11 @@ class ClientSession:
             self._serve(now)
 
     def _admit(self, welcome: Welcome, now: float) -> bool:
-        """Return whether ``welcome`` opens the session. Otherwise, leave another cluster, or greet it in earnest."""
+        """Return whether ``welcome`` opens the session.
+
+        It does not if the member belongs to another cluster. It also does not if the first hello withheld the
+        credentials until the cluster was known, and a second hello then presents them.
+        """
         members, endpoint = self.members, self._endpoint
         if not members.admits(endpoint, welcome.cluster_id):
             ids = f"{welcome.cluster_id:x}, not {members.endpoints.cluster_id:x}"

@@ -36,6 +36,8 @@ _RESERVE_BATCHES: Final = 64
 _STARTUP_BATCHES: Final = 4
 #: The disk is assessed each time that consecutive slow batches have taken this long in total.
 _PERIOD_SECONDS: Final = 0.5
+#: While the reserve is filled, batches check this often whether it has been used.
+_RESERVE_CHECK_SECONDS: Final = 0.5
 #: A spare segment is sized for this much time at the current write rate, because recovery has to read unused zeros.
 _SPARE_SECONDS: Final = 60
 #: A spare segment has at least 1/8 of the configured segment size.
@@ -143,7 +145,7 @@ class LogBackground:
         if not is_fast or now < self._reserve_at:
             return
         if self._is_filled:
-            self._reserve_at = now + _PERIOD_SECONDS
+            self._reserve_at = now + _RESERVE_CHECK_SECONDS
         elif self._is_idle:
             self._reserve_at = now + _RETRY_SECONDS
             self._is_measured_fast = False
