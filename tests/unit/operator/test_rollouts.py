@@ -126,6 +126,16 @@ def test_a_disputed_archive_does_not_count_as_a_backup():
     assert next(e["reason"] for e in conditions if e["type"] == "BackedUp") == "Disputed"
 
 
+def test_the_member_that_stops_an_update_is_named_before_one_that_waits_for_it():
+    run = ready(replicas=5)
+    faults.crash_loop(run, "main-1")
+    run.edit(version="0.4.0")
+    run.passes(120)
+    faults.fail(run, "main-4", 137, "it ran out of memory")
+    assert actions_within(run, 900, LOSSES) == []
+    assert "revert the spec. main-1" in run.status["next"]
+
+
 @pytest.mark.parametrize("has_lost_node", [False, True])
 def test_damage_that_both_versions_reject_leads_to_the_recovery_choices(has_lost_node):
     run = ready(replicas=3 if has_lost_node else 1)

@@ -206,9 +206,10 @@ def member_down(cluster: Cluster) -> Step | None:
         return None
     # `quorum_lost` assumes that these members can run again, so their advice must not be hidden by another failure.
     refused = [each for each in found if not cluster.leader and _is_refused(cluster, each[1])]
-    # A member that only waits for the new version comes last, because another member's failure delays its update.
-    found.sort(key=lambda each: bool(version_needed(cluster, each[1])))
-    trouble, replica = max(refused or found, key=lambda each: each[0].state is State.STUCK)
+    # The others may only be waiting for the new template, which they get once it runs on these members.
+    blocking = [each for each in found if _blocks_update(cluster, each[1])]
+    candidates = refused or blocking or found
+    trouble, replica = max(candidates, key=lambda each: each[0].state is State.STUCK)
     pod = replica.pod
     record = cluster.record
     text = trouble.text
@@ -218,6 +219,12 @@ def member_down(cluster: Cluster) -> Step | None:
     elif pod.exit_code == ExitCode.DATA_DIR and record.upgrade_revision and cluster.spec.backup:
         text += f" The cluster was at revision {record.upgrade_revision} before the last version change."
     return notice(trouble.state, text)
+
+
+def _blocks_update(cluster: Cluster, replica: Replica) -> bool:
+    """Return whether a member that is down has the new template, which is not known to work yet."""
+    is_updated = replica.pod is not None and replica.pod.template == cluster.template.digest
+    return is_updated and cluster.template != cluster.record.applied and not replica.is_node_down
 
 
 def _stopped_update(cluster: Cluster, replica: Replica, trouble: str) -> str:
