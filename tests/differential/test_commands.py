@@ -77,11 +77,11 @@ COMMANDS: tuple[tuple[tuple[str, ...], str], ...] = (
     ((*ROOT, "auth", "disable"), ""),
     (("get", "foo"), ""),
 )
-#: Matches output to ignore: cluster and member ids, log lines from etcdctl's client library, and the warning that is
-#: printed when stdin is not a terminal.
+#: Matches output to ignore: cluster and member ids, log lines from etcdctl's client library, the warning that is
+#: printed when stdin is not a terminal, and the advice that zetcdctl adds to etcdctl's error for an empty password.
 OWN = re.compile(
     r'(?<="cluster_id":)\d+|(?<="member_id":)\d+|(?<="ClusterID" : )\d+|(?<="MemberID" : )\d+'
-    r'|^\{"level".*\n|^stty: .*\n',
+    r'|^\{"level".*\n|^stty: .*\n|(?<=^Error: empty password): .*',
     re.MULTILINE,
 )
 #: Matches password prompts. etcdctl prompts on stdout, whereas zetcdctl prompts on stderr so that stdout contains only
