@@ -184,7 +184,8 @@ def _state(client, revision):
         "revision": now.header.revision,
         "keys": now.kvs,
         "history": client.get(**everything, revision=revision - 10).kvs,
-        "leases": set(client.leases().leases),
+        # An abandoned lease without keys can expire before the store has stopped.
+        "leases": set(client.leases().leases) & {each.lease for each in now.kvs},
     }
 
 
