@@ -67,7 +67,9 @@ class Watch:
     @property
     def interruption(self) -> ZetcdError | None:
         """The error that has interrupted the watch, or None unless it is waiting to resume."""
-        return None if self._stream.stream_id else self._stream.last_error
+        stream = self._stream
+        has_ended = stream.is_closed or stream.error or self._client.is_closed
+        return None if stream.stream_id or has_ended else stream.last_error
 
     @property
     def created_revision(self) -> Revision:
