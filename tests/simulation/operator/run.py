@@ -152,7 +152,7 @@ class Run:
             self.edit(restore=None)
         elif text.startswith("restore") and self.status["state"] == "Stuck":
             self._restore_the_newest()
-        elif "no node is available" in text:
+        elif "no node is available" in text and self.model.spec.spread.hosts == "Required":
             self.edit(spread=Spread(hosts="Preferred"))
         elif "downgrade enable" in text and self.random.random() < 0.5:
             with suppress(Refused):

@@ -6,6 +6,7 @@ from msgspec.structs import replace
 from tests.simulation.operator import faults
 from tests.simulation.operator.run import SPEC, Run, check_reached
 from tests.unit.operator.runs import DAY, actions_until, actions_within, ready
+from tests.wording import mentions
 from zetcd.health.verdict import Finding, Severity
 from zetcd.operator import actions as a
 from zetcd.operator.decide import decide
@@ -126,14 +127,25 @@ def test_a_disputed_archive_does_not_count_as_a_backup():
     assert next(e["reason"] for e in conditions if e["type"] == "BackedUp") == "Disputed"
 
 
-def test_the_member_that_stops_an_update_is_named_before_one_that_waits_for_it():
+def test_the_member_that_stops_an_update_is_named_beside_another_that_is_stuck():
     run = ready(replicas=5)
     faults.crash_loop(run, "main-1")
     run.edit(version="0.4.0")
     run.passes(120)
     faults.fail(run, "main-4", 137, "it ran out of memory")
     assert actions_within(run, 900, LOSSES) == []
-    assert "revert the spec. main-1" in run.status["next"]
+    assert run.status["state"] == "Stuck"
+    assert mentions(run.status["next"], "main-4", "out of memory", "revert the spec", "main-1")
+
+
+def test_a_member_that_waits_for_a_version_does_not_hide_the_one_that_stops_the_update():
+    run = set_back_late(3)
+    run.model.remove_pod("main-0")
+    run.passes(120)
+    faults.crash_loop(run, "main-1")
+    run.edit(version="0.4.0")
+    run.passes(900)
+    assert mentions(run.status["next"], "the update has stopped", "main-1")
 
 
 @pytest.mark.parametrize("has_lost_node", [False, True])

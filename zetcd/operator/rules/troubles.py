@@ -204,10 +204,11 @@ def member_down(cluster: Cluster) -> Step | None:
     found = [(trouble, e) for e in cluster.replicas if (trouble := diagnose_member(cluster, e))]
     if not found:
         return None
+    # The others may only be waiting for the new template, which they get once it runs on these members.
+    if blocking := [each for each in found if _blocks_update(cluster, each[1])]:
+        found = [e for e in found if e in blocking or not version_needed(cluster, e[1])]
     # `quorum_lost` assumes that these members can run again, so their advice must not be hidden by another failure.
     refused = [each for each in found if not cluster.leader and _is_refused(cluster, each[1])]
-    # The others may only be waiting for the new template, which they get once it runs on these members.
-    blocking = [each for each in found if _blocks_update(cluster, each[1])]
     candidates = refused or blocking or found
     trouble, replica = max(candidates, key=lambda each: each[0].state is State.STUCK)
     pod = replica.pod
@@ -218,6 +219,9 @@ def member_down(cluster: Cluster) -> Step | None:
         text = _stopped_update(cluster, replica, text)
     elif pod.exit_code == ExitCode.DATA_DIR and record.upgrade_revision and cluster.spec.backup:
         text += f" The cluster was at revision {record.upgrade_revision} before the last version change."
+    stuck = [each for each, other in found if each.state is State.STUCK and other is not replica]
+    if stuck and candidates is blocking:
+        return notice(State.STUCK, f"{stuck[0].text}. In addition, {text}")
     return notice(trouble.state, text)
 
 
