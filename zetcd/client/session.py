@@ -389,8 +389,8 @@ class ClientSession:
     def _admit(self, welcome: Welcome, now: float) -> bool:
         """Return whether ``welcome`` opens the session.
 
-        It does not if the member belongs to another cluster. It also does not if the first hello withheld the
-        credentials until the cluster was known, and a second hello then presents them.
+        If the member belongs to another cluster, end the connection instead. If the first hello withheld the
+        credentials until the cluster was known, send a second hello that presents them.
         """
         members, endpoint = self.members, self._endpoint
         if not members.admits(endpoint, welcome.cluster_id):

@@ -204,7 +204,7 @@ def member_down(cluster: Cluster) -> Step | None:
     found = [(trouble, e) for e in cluster.replicas if (trouble := diagnose_member(cluster, e))]
     if not found:
         return None
-    # The others may only be waiting for the new template, which they get once it runs on these members.
+    # A member that only needs the new version gets it once the blocking members run, so leave that member out.
     if blocking := [each for each in found if _blocks_update(cluster, each[1])]:
         found = [e for e in found if e in blocking or not version_needed(cluster, e[1])]
     # `quorum_lost` assumes that these members can run again, so their advice must not be hidden by another failure.

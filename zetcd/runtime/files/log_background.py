@@ -36,7 +36,7 @@ _RESERVE_BATCHES: Final = 64
 _STARTUP_BATCHES: Final = 4
 #: The disk is assessed each time that consecutive slow batches have taken this long in total.
 _PERIOD_SECONDS: Final = 0.5
-#: While the reserve is filled, batches check this often whether it has been used.
+#: The interval between checks of whether a filled reserve has been used.
 _RESERVE_CHECK_SECONDS: Final = 0.5
 #: A spare segment is sized for this much time at the current write rate, because recovery has to read unused zeros.
 _SPARE_SECONDS: Final = 60
