@@ -210,7 +210,12 @@ class Cluster:
             return State.REPLACING
         if self.leader and len(self.voters) != self.spec.replicas:
             return State.SCALING
-        return State.UPDATING if self.template != self.record.applied else None
+        return State.UPDATING if self.is_template_new else None
+
+    @property
+    def is_template_new(self) -> bool:
+        """Whether the spec asks for a pod template that is not known to work yet."""
+        return self.template != self.record.applied
 
     def needs_replacement(self, replica: Replica) -> bool:
         """Return whether a member that is still running needs to be replaced."""

@@ -245,8 +245,7 @@ def update_broken(cluster: Cluster) -> Step | None:
     updated = [each for each in cluster.replicas if each not in outdated and each.claim]
     # The new template is not known to work yet, so continue the rollout only if the pods that already use it are
     # running.
-    is_on_trial = cluster.template != cluster.record.applied
-    if is_on_trial and not all(
+    if cluster.is_template_new and not all(
         each.pod and each.pod.is_running for each in updated if not each.is_node_down
     ):
         return None

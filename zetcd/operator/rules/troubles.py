@@ -209,8 +209,7 @@ def member_down(cluster: Cluster) -> Step | None:
         found = [e for e in found if e in blocking or not version_needed(cluster, e[1])]
     # `quorum_lost` assumes that these members can run again, so their advice must not be hidden by another failure.
     refused = [each for each in found if not cluster.leader and _is_refused(cluster, each[1])]
-    candidates = refused or blocking or found
-    trouble, replica = max(candidates, key=lambda each: each[0].state is State.STUCK)
+    trouble, replica = max(refused or blocking or found, key=lambda e: e[0].state is State.STUCK)
     pod = replica.pod
     record = cluster.record
     text = trouble.text
@@ -219,8 +218,9 @@ def member_down(cluster: Cluster) -> Step | None:
         text = _stopped_update(cluster, replica, text)
     elif pod.exit_code == ExitCode.DATA_DIR and record.upgrade_revision and cluster.spec.backup:
         text += f" The cluster was at revision {record.upgrade_revision} before the last version change."
+    # The member that stops an update must not hide another member that needs the administrator.
     stuck = [each for each, other in found if each.state is State.STUCK and other is not replica]
-    if stuck and candidates is blocking:
+    if stuck and blocking and not refused:
         return notice(State.STUCK, f"{stuck[0].text}. In addition, {text}")
     return notice(trouble.state, text)
 
@@ -228,7 +228,7 @@ def member_down(cluster: Cluster) -> Step | None:
 def _blocks_update(cluster: Cluster, replica: Replica) -> bool:
     """Return whether a member that is down has the new template, which is not known to work yet."""
     is_updated = replica.pod is not None and replica.pod.template == cluster.template.digest
-    return is_updated and cluster.template != cluster.record.applied and not replica.is_node_down
+    return is_updated and cluster.is_template_new and not replica.is_node_down
 
 
 def _stopped_update(cluster: Cluster, replica: Replica, trouble: str) -> str:
