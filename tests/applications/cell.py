@@ -86,7 +86,10 @@ class Cell:
         with store.client(30) as client:
             revision = client.put(b"last", b"").header.revision
             before = _state(client, revision)
+            expiries = {e: time.monotonic() + client.time_to_live(e).ttl for e in before["leases"]}
         event.fail()
+        # An abandoned lease can expire before the store has stopped.
+        overdue = {each for each, expiry in expiries.items() if expiry <= time.monotonic()}
         event.recover()
         if self.kind == "long":
             _pause(self.failed + _LONG_OUTAGE_SECONDS - time.monotonic())
@@ -101,12 +104,13 @@ class Cell:
             self.voids.append("the outage was not shorter than the TTL")
         with store.client(30) as client:
             if event.is_move:
-                self._check_move(client, revision, before)
+                self._check_move(client, revision, before, overdue)
                 store.balancer.route(store.node, cut_off)
             self._check_service(client)
 
-    def _check_move(self, client, revision, before):
+    def _check_move(self, client, revision, before, overdue):
         after = _state(client, revision)
+        before["leases"] -= overdue - after["leases"]
         self.faults += [f"the move changed the {x}" for x in before if before[x] != after[x]]
         # The apiserver's longer leases may date from before an earlier recovery.
         for lease in _sessions(client, after["leases"]):
@@ -184,8 +188,7 @@ def _state(client, revision):
         "revision": now.header.revision,
         "keys": now.kvs,
         "history": client.get(**everything, revision=revision - 10).kvs,
-        # An abandoned lease without keys can expire before the store has stopped.
-        "leases": set(client.leases().leases) & {each.lease for each in now.kvs},
+        "leases": set(client.leases().leases),
     }
 
 

@@ -81,7 +81,8 @@ COMMANDS: tuple[tuple[tuple[str, ...], str], ...] = (
 #: printed when stdin is not a terminal, and the advice that zetcdctl adds to etcdctl's error for an empty password.
 OWN = re.compile(
     r'(?<="cluster_id":)\d+|(?<="member_id":)\d+|(?<="ClusterID" : )\d+|(?<="MemberID" : )\d+'
-    r'|^\{"level".*\n|^stty: .*\n|(?<=^Error: empty password): .*',
+    r'|^\{"level".*\n|^stty: .*\n'
+    r"|(?<=^Error: empty password): type one, or create the user with user add --no-password$",
     re.MULTILINE,
 )
 #: Matches password prompts. etcdctl prompts on stdout, whereas zetcdctl prompts on stderr so that stdout contains only

@@ -48,6 +48,17 @@ def test_a_watch_survives_the_nodes_it_is_connected_to(tmp_path: Path) -> None:
         assert_same_history(cluster)
 
 
+def test_an_interruption_lasts_only_while_the_watch_can_resume(tmp_path: Path) -> None:
+    with Cluster(tmp_path, size=1) as cluster, client_of(cluster) as client:
+        watches = closed, left_open = client.watch("a"), client.watch("b")
+        assert closed.interruption is None
+        cluster.kill_all()
+        wait_until(lambda: all(not each.next(0.1) and each.interruption for each in watches))
+        closed.close()
+        assert (closed.interruption, bool(left_open.interruption)) == (None, True)
+    assert left_open.interruption is None
+
+
 def test_a_watch_from_the_past_and_one_from_now_see_the_same(cluster: Cluster) -> None:
     """A watcher that catches up from history becomes synced without missing or repeating an event."""
     with (

@@ -196,17 +196,6 @@ def test_a_watch_says_that_its_member_is_gone(tmp_path) -> None:
                 watch.kill()
 
 
-def test_an_interruption_lasts_only_while_the_watch_can_resume(tmp_path) -> None:
-    with Cluster(tmp_path, size=1) as cluster, client_of(cluster) as client:
-        watches = closed, left_open = client.watch("a"), client.watch("b")
-        assert closed.interruption is None
-        cluster.kill_all()
-        wait_until(lambda: all(not each.next(0.1) and each.interruption for each in watches))
-        closed.close()
-        assert (closed.interruption, bool(left_open.interruption)) == (None, True)
-    assert left_open.interruption is None
-
-
 def test_watch_runs_a_program_for_each_event(ctl: Control, cluster: Cluster) -> None:
     """The event is passed to the program in environment variables."""
     program = ["sh", "-c", "echo ran for $ETCD_WATCH_EVENT_TYPE $ETCD_WATCH_KEY"]
