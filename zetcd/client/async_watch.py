@@ -66,7 +66,7 @@ class AsyncWatch:
 
     @property
     def interruption(self) -> ZetcdError | None:
-        """The error that interrupted the watch, while the watch waits to resume. Otherwise, None."""
+        """The latest error of the connection, while the watch waits to resume. Otherwise, None."""
         stream = self._stream
         has_ended = stream.is_closed or stream.error or self._client.is_closed
         return None if stream.stream_id or has_ended else stream.last_error
