@@ -148,6 +148,33 @@ def test_a_member_that_waits_for_a_version_does_not_hide_the_one_that_stops_the_
     assert mentions(run.status["next"], "the update has stopped", "main-1")
 
 
+def test_members_whose_data_needs_the_new_release_get_it_although_another_fails_with_it():
+    run = set_back_late(3)
+    for name in list(run.model.pods):
+        run.model.remove_pod(name)
+    run.passes(120)
+    faults.crash_loop(run, "main-0")
+    run.edit(version="0.4.0")
+    assert actions_within(run, 900, LOSSES) == []
+    assert run.model.served.leader
+    assert mentions(run.status["next"], "main-0")
+
+
+def test_several_members_that_stop_an_update_do_not_hide_a_full_disk():
+    run = ready(replicas=5)
+    run.edit(version="0.4.0")
+    pods = run.model.pods
+    while len(updated := [n for n, e in pods.items() if e.version == "0.4.0" and e.is_ready]) < 2:
+        run.one_pass(5)
+    for name in updated:
+        faults.fail(run, name, 137, "it ran out of memory")
+    faults.fail(run, "main-4", 5, "No space left on device")
+    run.passes(300, 10)
+    assert pods["main-4"].version == "0.3.0"
+    assert mentions(run.status["next"], "main-4", "No space left", "revert the spec")
+    assert all(mentions(run.status["next"], name) for name in updated)
+
+
 @pytest.mark.parametrize("has_lost_node", [False, True])
 def test_damage_that_both_versions_reject_leads_to_the_recovery_choices(has_lost_node):
     run = ready(replicas=3 if has_lost_node else 1)
@@ -157,7 +184,7 @@ def test_damage_that_both_versions_reject_leads_to_the_recovery_choices(has_lost
     run.edit(version="0.4.0")
     assert actions_within(run, 900, LOSSES) == []
     assert "revert the spec. main-0" in run.status["next"]
-    run.follow_advice()
+    run.edit(version="0.3.0")
     assert actions_within(run, 900, LOSSES) == []
     assert run.status["state"] == "QuorumLost"
     assert run.status["recoveryChoices"]

@@ -192,7 +192,7 @@ def _from_survivor(cluster: Cluster, survivor: Replica) -> Json:
 
 
 def member_down(cluster: Cluster) -> Step | None:
-    """Report a member that is down. If there are several, choose the most urgent case."""
+    """Give advice for the most urgent member that is down, and name all others that need the administrator."""
     for each in cluster.replicas:
         needed = "" if each.is_reachable or each.is_node_down else version_needed(cluster, each)
         if needed and release_of(cluster.template.version) < release_of(needed):
@@ -204,25 +204,35 @@ def member_down(cluster: Cluster) -> Step | None:
     found = [(trouble, e) for e in cluster.replicas if (trouble := diagnose_member(cluster, e))]
     if not found:
         return None
-    # A member that only needs the new version gets it once the blocking members run, so leave that member out.
-    if blocking := [each for each in found if _blocks_update(cluster, each[1])]:
-        found = [e for e in found if e in blocking or not version_needed(cluster, e[1])]
-    # `quorum_lost` assumes that these members can run again, so their advice must not be hidden by another failure.
-    refused = [each for each in found if not cluster.leader and _is_refused(cluster, each[1])]
-    trouble, replica = max(refused or blocking or found, key=lambda e: e[0].state is State.STUCK)
-    pod = replica.pod
-    record = cluster.record
-    text = trouble.text
+    trouble, replica = max(found, key=lambda each: _urgency(cluster, *each))
+    text = _advice(cluster, replica, trouble.text)
+    others = [e for e, other in found if other is not replica and any(_urgency(cluster, e, other))]
+    if not others:
+        return notice(trouble.state, text)
+    # The advice comes last, because it can end with a command.
+    state = State.STUCK if any(each.state is State.STUCK for each in others) else trouble.state
+    return notice(state, f"{'. '.join(each.text for each in others)}. In addition, {text}")
+
+
+def _urgency(cluster: Cluster, trouble: Step, replica: Replica) -> tuple[bool, ...]:
+    """Return the reasons for which a member that is down needs the administrator, most urgent first."""
+    return (
+        _blocks_update(cluster, replica),
+        # `quorum_lost` assumes that such a member can run again.
+        not cluster.leader and _is_refused(cluster, replica),
+        trouble.state is State.STUCK,
+    )
+
+
+def _advice(cluster: Cluster, replica: Replica, trouble: str) -> str:
+    """Return a member's failure together with what to do about it."""
+    pod, record = replica.pod, cluster.record
     assert pod is not None
     if pod.template != record.applied.digest and not replica.is_node_down:
-        text = _stopped_update(cluster, replica, text)
-    elif pod.exit_code == ExitCode.DATA_DIR and record.upgrade_revision and cluster.spec.backup:
-        text += f" The cluster was at revision {record.upgrade_revision} before the last version change."
-    # The member that stops an update must not hide another member that needs the administrator.
-    stuck = [each for each, other in found if each.state is State.STUCK and other is not replica]
-    if stuck and blocking and not refused:
-        return notice(State.STUCK, f"{stuck[0].text}. In addition, {text}")
-    return notice(trouble.state, text)
+        return _stopped_update(cluster, replica, trouble)
+    if pod.exit_code == ExitCode.DATA_DIR and record.upgrade_revision and cluster.spec.backup:
+        return f"{trouble} The cluster was at revision {record.upgrade_revision} before the last version change."
+    return trouble
 
 
 def _blocks_update(cluster: Cluster, replica: Replica) -> bool:
