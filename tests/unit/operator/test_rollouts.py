@@ -148,7 +148,7 @@ def test_a_member_that_waits_for_a_version_does_not_hide_the_one_that_stops_the_
     assert mentions(run.status["next"], "the update has stopped", "main-1")
 
 
-def test_members_whose_data_needs_the_new_release_get_it_although_another_fails_with_it():
+def test_members_that_wait_for_the_new_release_are_named_and_get_it_with_a_new_pod():
     run = set_back_late(3)
     for name in list(run.model.pods):
         run.model.remove_pod(name)
@@ -156,8 +156,11 @@ def test_members_whose_data_needs_the_new_release_get_it_although_another_fails_
     faults.crash_loop(run, "main-0")
     run.edit(version="0.4.0")
     assert actions_within(run, 900, LOSSES) == []
+    assert mentions(run.status["next"], "main-1", "main-2", "the update has stopped", "main-0")
+    for name in ("main-1", "main-2"):
+        faults.delete_pod(run, name)
+    run.passes(120)
     assert run.model.served.leader
-    assert mentions(run.status["next"], "main-0")
 
 
 def test_several_members_that_stop_an_update_do_not_hide_a_full_disk():

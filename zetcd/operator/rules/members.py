@@ -34,7 +34,6 @@ from zetcd.operator.names import number_of
 from zetcd.operator.rules.authentication import denied
 from zetcd.operator.rules.diagnosis import corruption_of, damage_of, dead_reason
 from zetcd.operator.rules.rollout import before_restart, during_repair
-from zetcd.operator.rules.versions import needs_new_release
 
 # --- failed members -------------------------------------------------------------------------------
 
@@ -245,11 +244,11 @@ def update_broken(cluster: Cluster) -> Step | None:
     outdated = _outdated_replicas(cluster)
     updated = [each for each in cluster.replicas if each not in outdated and each.claim]
     # The new template is not known to work yet, so continue the rollout only if the pods that already use it are
-    # running. A member whose data requires the new release has nothing to lose, and may be needed for a quorum.
+    # running.
     if cluster.is_template_new and not all(
         each.pod and each.pod.is_running for each in updated if not each.is_node_down
     ):
-        outdated = [each for each in outdated if needs_new_release(cluster, each)]
+        return None
     for each in outdated:
         pod = each.pod
         assert pod is not None

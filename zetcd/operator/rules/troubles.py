@@ -192,7 +192,7 @@ def _from_survivor(cluster: Cluster, survivor: Replica) -> Json:
 
 
 def member_down(cluster: Cluster) -> Step | None:
-    """Give advice for the most urgent member that is down, and name all others that need the administrator."""
+    """Name every member that is down, and end with the advice for the most urgent one."""
     for each in cluster.replicas:
         needed = "" if each.is_reachable or each.is_node_down else version_needed(cluster, each)
         if needed and release_of(cluster.template.version) < release_of(needed):
@@ -205,13 +205,13 @@ def member_down(cluster: Cluster) -> Step | None:
     if not found:
         return None
     trouble, replica = max(found, key=lambda each: _urgency(cluster, *each))
-    text = _advice(cluster, replica, trouble.text)
-    others = [e for e, other in found if other is not replica and any(_urgency(cluster, e, other))]
-    if not others:
-        return notice(trouble.state, text)
-    # The advice comes last, because it can end with a command.
-    state = State.STUCK if any(each.state is State.STUCK for each in others) else trouble.state
-    return notice(state, f"{'. '.join(each.text for each in others)}. In addition, {text}")
+    texts = {other.name: each.text + _revision_hint(cluster, other) for each, other in found}
+    text = texts.pop(replica.name)
+    assert replica.pod is not None
+    if replica.pod.template != cluster.record.applied.digest and not replica.is_node_down:
+        text = _stopped_update(cluster, replica, text)
+    is_stuck = any(each.state is State.STUCK for each, _ in found)
+    return notice(State.STUCK if is_stuck else trouble.state, "; ".join([*texts.values(), text]))
 
 
 def _urgency(cluster: Cluster, trouble: Step, replica: Replica) -> tuple[bool, ...]:
@@ -224,15 +224,14 @@ def _urgency(cluster: Cluster, trouble: Step, replica: Replica) -> tuple[bool, .
     )
 
 
-def _advice(cluster: Cluster, replica: Replica, trouble: str) -> str:
-    """Return a member's failure together with what to do about it."""
+def _revision_hint(cluster: Cluster, replica: Replica) -> str:
+    """Return a sentence with the revision to restore if a member rejects its data after a rollback."""
     pod, record = replica.pod, cluster.record
-    assert pod is not None
-    if pod.template != record.applied.digest and not replica.is_node_down:
-        return _stopped_update(cluster, replica, trouble)
-    if pod.exit_code == ExitCode.DATA_DIR and record.upgrade_revision and cluster.spec.backup:
-        return f"{trouble} The cluster was at revision {record.upgrade_revision} before the last version change."
-    return trouble
+    if pod is None or pod.template != record.applied.digest or pod.exit_code != ExitCode.DATA_DIR:
+        return ""
+    if not (record.upgrade_revision and cluster.spec.backup):
+        return ""
+    return f" The cluster was at revision {record.upgrade_revision} before the last version change."
 
 
 def _blocks_update(cluster: Cluster, replica: Replica) -> bool:

@@ -89,9 +89,3 @@ def version_needed(cluster: Cluster, replica: Replica) -> str:
     formats = cluster_formats(cluster)
     is_refused = pod.exit_code in (*_REFUSALS, ExitCode.JOIN) and formats_of(pod.version) < formats
     return first_release_with(formats) if is_refused else ""
-
-
-def needs_new_release(cluster: Cluster, replica: Replica) -> bool:
-    """Return whether a member is failing because its data requires the release that the spec asks for."""
-    needed = version_needed(cluster, replica)
-    return bool(needed) and release_of(needed) == release_of(cluster.template.version)
