@@ -182,13 +182,15 @@ def test_watch(either: Control) -> None:
         assert watch.interrupt() != 0
 
 
-def test_a_watch_says_that_its_member_is_gone(tmp_path) -> None:
+@pytest.mark.parametrize("arguments", [("a", "--rev=1"), ("-i",)])
+def test_a_watch_says_that_its_member_is_gone(tmp_path, arguments) -> None:
     with Cluster(tmp_path, size=1) as cluster, client_of(cluster) as client:
         revision = client.put("a", "1").header.revision
-        command = [sys.executable, "-m", "zetcd.commands.zetcdctl.main", "watch", "a", "--rev=1"]
-        pipes = {"stdout": subprocess.PIPE, "stderr": subprocess.PIPE, "text": True}
+        command = [sys.executable, "-m", "zetcd.commands.zetcdctl.main", "watch", *arguments]
+        pipes = dict.fromkeys(("stdin", "stdout", "stderr"), subprocess.PIPE) | {"text": True}
         with subprocess.Popen([*command, "--endpoints", *cluster.endpoints], **pipes) as watch:
             try:
+                print("watch a --rev=1", file=watch.stdin, flush=True)
                 assert watch.stdout.readline() == "PUT\n"
                 cluster.kill_all()
                 assert f"--rev {revision + 1}" in watch.stderr.readline()

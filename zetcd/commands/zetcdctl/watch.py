@@ -5,9 +5,11 @@ Interactive mode supports multiple watches at once.
 
 from __future__ import annotations
 
+import math
 import os
 import subprocess
 import sys
+import time
 from collections.abc import Iterator
 from dataclasses import dataclass, field
 from select import select
@@ -34,8 +36,6 @@ from zetcd.messages.watch import WatchCreateRequest, WatchResponse
 
 #: How long to block on a single watch before polling stdin and the other watches.
 _POLL_SECONDS: Final = 0.05
-#: How many command timeouts in a row a watch must find itself disconnected before it says so.
-_CHECKS_BEFORE_WARNING: Final = 2
 _USAGE: Final = "watch command requires a key, either as an argument or in ETCDCTL_WATCH_KEY"
 
 
@@ -56,6 +56,8 @@ class ActiveWatch:
 
     watch: Watch
     program: list[str] = field(default_factory=list)
+    #: When to warn of the current outage: None while connected, and infinite after the warning.
+    warn_at: float | None = None
 
 
 def watch_create_request(flags: WatchFlags) -> WatchCreateRequest:
@@ -102,24 +104,29 @@ def watch(cli: Cli, **flags: Unpack[WatchFlags]) -> None:
     # Like etcdctl, treat everything after -- as the program, even if no key was given.
     watching = ActiveWatch(cli.client.open_watch(watch_create_request(flags)), program)
     try:
-        for response in _responses(cli, watching.watch):
-            _handle(cli, watching, response)
+        while not watching.watch.is_closed:
+            _follow(cli, watching, cli.flags.command_timeout)
     except WatchCompacted as error:
         raise _report_compacted(error) from error
 
 
-def _responses(cli: Cli, watch: Watch) -> Iterator[WatchResponse]:
-    """Yield the watch's responses, and warn once for each outage, because a removed member never comes back."""
-    checks_failed = 0
-    while not watch.is_closed:
-        if (response := watch.next(cli.flags.command_timeout)) is not None:
-            yield response
-        checks_failed = checks_failed + 1 if watch.interruption else 0
-        if checks_failed == _CHECKS_BEFORE_WARNING:
-            warn(
-                f"the watch is still reconnecting: {watch.interruption}. If members were replaced, "
-                f"run it with their --endpoints and --rev {watch.next_revision}."
-            )
+def _follow(cli: Cli, watching: ActiveWatch, timeout: float) -> None:
+    """Handle the watch's next responses, and warn once for each outage, because a removed member never comes back."""
+    watch = watching.watch
+    while (response := watch.next(timeout)) is not None:
+        watching.warn_at = None
+        _handle(cli, watching, response)
+        timeout = 0
+    if (error := watch.interruption) is None:
+        watching.warn_at = None
+    elif watching.warn_at is None:
+        watching.warn_at = time.monotonic() + cli.flags.command_timeout
+    elif time.monotonic() >= watching.warn_at:
+        watching.warn_at = math.inf
+        warn(
+            f"the watch is still reconnecting: {error}. It resumes when a member answers. If members were "
+            f"replaced, run it again with the new --endpoints and --rev {watch.next_revision}."
+        )
 
 
 def _report_compacted(error: WatchCompacted) -> CtlError:
@@ -207,10 +214,7 @@ def _drain(cli: Cli, watchings: list[ActiveWatch]) -> None:
 def _serve(cli: Cli, watchings: list[ActiveWatch]) -> None:
     """Print the pending responses from all watches, blocking briefly on the first watch only."""
     for position, watching in enumerate(watchings):
-        response = watching.watch.next(0 if position else _POLL_SECONDS)
-        while response is not None:
-            _handle(cli, watching, response)
-            response = watching.watch.next(0)
+        _follow(cli, watching, 0 if position else _POLL_SECONDS)
 
 
 def _execute_line(cli: Cli, line: str, watchings: list[ActiveWatch]) -> None:
