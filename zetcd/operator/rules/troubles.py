@@ -215,10 +215,10 @@ def member_down(cluster: Cluster) -> Step | None:
 
 
 def _urgency(cluster: Cluster, trouble: Step, replica: Replica) -> tuple[bool, ...]:
-    """Return the reasons for which a member that is down needs the administrator, most urgent first."""
+    """Return a sort key that is highest for the member that most urgently needs the administrator."""
     return (
         _blocks_update(cluster, replica),
-        # `quorum_lost` assumes that such a member can run again.
+        # `quorum_lost` assumes that a member whose data is refused can run again, so show how to achieve that.
         not cluster.leader and _is_refused(cluster, replica),
         trouble.state is State.STUCK,
     )
