@@ -5,7 +5,6 @@ Interactive mode supports multiple watches at once.
 
 from __future__ import annotations
 
-import math
 import os
 import subprocess
 import sys
@@ -51,13 +50,20 @@ class WatchFlags(TypedDict):
 
 
 @dataclass(slots=True)
+class Outage:
+    """A period during which a watch is disconnected."""
+
+    began_at: float
+    is_reported: bool = False
+
+
+@dataclass(slots=True)
 class ActiveWatch:
     """An open watch and an optional program to run for each event."""
 
     watch: Watch
     program: list[str] = field(default_factory=list)
-    #: When to warn of the current outage: None while connected, and infinite after the warning.
-    warn_at: float | None = None
+    outage: Outage | None = None
 
 
 def watch_create_request(flags: WatchFlags) -> WatchCreateRequest:
@@ -114,15 +120,15 @@ def _follow(cli: Cli, watching: ActiveWatch, timeout: float) -> None:
     """Handle the watch's next responses, and warn once for each outage, because a removed member never comes back."""
     watch = watching.watch
     while (response := watch.next(timeout)) is not None:
-        watching.warn_at = None
+        watching.outage = None
         _handle(cli, watching, response)
         timeout = 0
     if (error := watch.interruption) is None:
-        watching.warn_at = None
-    elif watching.warn_at is None:
-        watching.warn_at = time.monotonic() + cli.flags.command_timeout
-    elif time.monotonic() >= watching.warn_at:
-        watching.warn_at = math.inf
+        watching.outage = None
+        return
+    outage = watching.outage = watching.outage or Outage(time.monotonic())
+    if not outage.is_reported and time.monotonic() - outage.began_at >= cli.flags.command_timeout:
+        outage.is_reported = True
         warn(
             f"the watch is still reconnecting: {error}. It resumes when a member answers. If members were "
             f"replaced, run it again with the new --endpoints and --rev {watch.next_revision}."
