@@ -21,7 +21,7 @@ from zetcd.operator.cluster import Cluster, Replica, leader_of
 from zetcd.operator.names import CLUSTER_LABEL, ROLE_LABEL
 from zetcd.operator.rules.advice import restore_command
 from zetcd.operator.rules.certificates import URGENT_SECONDS, is_changing
-from zetcd.operator.rules.troubles import recovery_choices
+from zetcd.operator.rules.lost_quorum import recovery_choices
 from zetcd.operator.rules.upkeep import is_nearly_full
 from zetcd.operator.rules.volumes import usable_volumes
 from zetcd.operator.spec import Json, bytes_of

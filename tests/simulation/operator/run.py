@@ -163,6 +163,9 @@ class Run:
         elif damaged := re.search(r"To rebuild the member .* delete pvc (\S+)-volume-", text):
             with suppress(Refused):
                 faults.delete_claim(self, damaged[1])
+        elif "can make the update irreversible" in text and self.random.random() < 0.5:
+            for name in text.rpartition("delete pod ")[2].split():
+                faults.delete_pod(self, name)
         elif "revert the spec" in text and self.model.record:
             self._take_back(text.partition("revert the spec. ")[2].partition(" ")[0])
         elif "version" in text and "was rejected" in text and self.model.record:

@@ -157,10 +157,22 @@ def test_members_that_wait_for_the_new_release_are_named_and_get_it_with_a_new_p
     run.edit(version="0.4.0")
     assert actions_within(run, 900, LOSSES) == []
     assert mentions(run.status["next"], "main-1", "main-2", "the update has stopped", "main-0")
+    assert run.status["next"].endswith("delete pod main-1 main-2")
     for name in ("main-1", "main-2"):
         faults.delete_pod(run, name)
     run.passes(120)
     assert run.model.served.leader
+    assert "delete pod" not in run.status["next"]
+
+
+def test_a_version_that_was_set_back_too_late_hides_no_member():
+    run = set_back_late(5)
+    faults.cut_node(run, "main-4")
+    for name in ("main-0", "main-1"):
+        run.model.remove_pod(name)
+    assert actions_within(run, 900, LOSSES) == []
+    assert mentions(run.status["next"], "main-4 is unreachable", "main-0, main-1")
+    assert run.status["next"].endswith("Set spec.version to 0.4.0")
 
 
 def test_several_members_that_stop_an_update_do_not_hide_a_full_disk():

@@ -26,8 +26,8 @@ from zetcd.operator.actions import (
 )
 from zetcd.operator.cluster import Cluster, leader_of
 from zetcd.operator.rules.advice import list_command, restore_command, unreachable_advice
+from zetcd.operator.rules.lost_quorum import usable_survivors
 from zetcd.operator.rules.pods import stop_all
-from zetcd.operator.rules.troubles import usable_survivors
 from zetcd.operator.rules.volumes import (
     incarnation_of,
     survivor_in,
