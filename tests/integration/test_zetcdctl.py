@@ -193,7 +193,9 @@ def test_a_watch_says_that_its_member_is_gone(tmp_path, arguments) -> None:
                 print("watch a --rev=1", file=watch.stdin, flush=True)
                 assert watch.stdout.readline() == "PUT\n"
                 cluster.kill_all()
-                assert f"--rev {revision + 1}" in watch.stderr.readline()
+                warning = watch.stderr.readline()
+                assert '"a"' in warning
+                assert f"--rev {revision + 1}" in warning
             finally:
                 watch.kill()
 

@@ -164,12 +164,21 @@ class Run:
             with suppress(Refused):
                 faults.delete_claim(self, damaged[1])
         elif "can make the update irreversible" in text and self.random.random() < 0.5:
-            for name in text.rpartition("delete pod ")[2].split():
-                faults.delete_pod(self, name)
+            self.restart_waiting_members()
         elif "revert the spec" in text and self.model.record:
             self._take_back(text.partition("revert the spec. ")[2].partition(" ")[0])
         elif "version" in text and "was rejected" in text and self.model.record:
             self.edit(version=self.model.record.accepted.version)
+
+    def restart_waiting_members(self) -> None:
+        """Run the status's commands that give the spec's version to the members whose data requires it."""
+        text, claims = self.status["next"].rpartition("irreversible, run: ")[2], self.model.claims
+        self.say(f"> {text}")
+        if marked := re.search(r"annotate pvc (.+) zetcd.dev/template=(\S+) --overwrite && ", text):
+            for name in claims.keys() & marked[1].split():
+                claims[name] = replace(claims[name], template=marked[2])
+        for name in self.model.pods.keys() & text.rpartition("delete pod ")[2].split():
+            faults.delete_pod(self, name)
 
     def _take_back(self, failing: str) -> None:
         """Revert an update. If it changed only the placement, treat the member's failure as unrelated."""

@@ -148,21 +148,44 @@ def test_a_member_that_waits_for_a_version_does_not_hide_the_one_that_stops_the_
     assert mentions(run.status["next"], "the update has stopped", "main-1")
 
 
-def test_members_that_wait_for_the_new_release_are_named_and_get_it_with_a_new_pod():
+def all_waiting_for_the_new_release():
     run = set_back_late(3)
     for name in list(run.model.pods):
         run.model.remove_pod(name)
     run.passes(120)
+    return run
+
+
+def test_members_that_wait_for_the_new_release_are_named_and_get_it_with_a_new_pod():
+    run = all_waiting_for_the_new_release()
     faults.crash_loop(run, "main-0")
     run.edit(version="0.4.0")
     assert actions_within(run, 900, LOSSES) == []
     assert mentions(run.status["next"], "main-1", "main-2", "the update has stopped", "main-0")
     assert run.status["next"].endswith("delete pod main-1 main-2")
-    for name in ("main-1", "main-2"):
-        faults.delete_pod(run, name)
+    run.restart_waiting_members()
     run.passes(120)
     assert run.model.served.leader
     assert "delete pod" not in run.status["next"]
+
+
+def test_waiting_members_get_the_new_release_after_they_were_assigned_the_old_one():
+    run = all_waiting_for_the_new_release()
+    faults.crash_loop(run, "main-0")
+    run.edit(version="0.4.0", image=faults.BAD_IMAGE)
+    run.passes(300)
+    assert "delete pod" not in run.status["next"]
+    for name in ("main-1", "main-2"):
+        faults.delete_pod(run, name)
+    run.passes(300)
+    run.edit(version="0.3.0", image="")
+    run.passes(300)
+    run.edit(version="0.4.0")
+    assert actions_within(run, 900, LOSSES) == []
+    assert "annotate pvc" in run.status["next"]
+    run.restart_waiting_members()
+    run.passes(120)
+    assert run.model.served.leader
 
 
 def test_a_version_that_was_set_back_too_late_hides_no_member():

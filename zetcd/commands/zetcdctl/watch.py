@@ -62,6 +62,7 @@ class ActiveWatch:
     """An open watch and an optional program to run for each event."""
 
     watch: Watch
+    key: bytes
     program: list[str] = field(default_factory=list)
     outage: Outage | None = None
 
@@ -108,7 +109,8 @@ def watch(cli: Cli, **flags: Unpack[WatchFlags]) -> None:
         return
     program = trailing_args()
     # Like etcdctl, treat everything after -- as the program, even if no key was given.
-    watching = ActiveWatch(cli.client.open_watch(watch_create_request(flags)), program)
+    request = watch_create_request(flags)
+    watching = ActiveWatch(cli.client.open_watch(request), request.key, program)
     try:
         while not watching.watch.is_closed:
             _follow(cli, watching, cli.flags.command_timeout)
@@ -130,8 +132,8 @@ def _follow(cli: Cli, watching: ActiveWatch, timeout: float) -> None:
     if not outage.is_reported and time.monotonic() - outage.began_at >= cli.flags.command_timeout:
         outage.is_reported = True
         warn(
-            f"the watch is still reconnecting: {error}. It resumes when a member answers. If members were "
-            f"replaced, run it again with the new --endpoints and --rev {watch.next_revision}."
+            f"the watch on {quote(watching.key)} is still reconnecting: {error}. It resumes when a member answers. "
+            f"If members were replaced, run it again with the new --endpoints and --rev {watch.next_revision}."
         )
 
 
@@ -240,4 +242,6 @@ def _execute_line(cli: Cli, line: str, watchings: list[ActiveWatch]) -> None:
         request = watch_create_request(cast(WatchFlags, context.params))
     except click.ClickException as error:
         raise bad_arguments(error.format_message()) from None
-    watchings.append(ActiveWatch(cli.client.open_watch(request), words[position + 1 :]))
+    watchings.append(
+        ActiveWatch(cli.client.open_watch(request), request.key, words[position + 1 :])
+    )

@@ -7,6 +7,7 @@ from zetcd.health.verdict import MemberState
 from zetcd.messages.request_text import printable
 from zetcd.operator.actions import State, Step, notice, step
 from zetcd.operator.cluster import Cluster, Replica, leader_of
+from zetcd.operator.names import key_of
 from zetcd.operator.rules.advice import diagnose_member
 from zetcd.operator.rules.lost_quorum import is_refused
 from zetcd.operator.rules.versions import can_revert, version_needed
@@ -14,7 +15,7 @@ from zetcd.operator.spec import release_of
 
 
 def member_down(cluster: Cluster) -> Step | None:
-    """Name every member that is down, and end with the advice for the most urgent one."""
+    """Name every member whose pod is down, and end with the advice for the most urgent one."""
     found = [(trouble, e) for e in cluster.replicas if (trouble := diagnose_member(cluster, e))]
     if not found:
         return None
@@ -29,7 +30,8 @@ def member_down(cluster: Cluster) -> Step | None:
     assert replica.pod is not None
     if replica.pod.template != cluster.record.applied.digest and not replica.is_node_down:
         text = _stopped_update(cluster, replica, text)
-    if _blocks_update(cluster, replica) and not cluster.leader:
+    # Whatever keeps this pod from starting, such as a missing image, could stop the other pods too.
+    if _blocks_update(cluster, replica) and not cluster.leader and not replica.pod.obstacle:
         text += _restart_hint(cluster, [each for _, each in found])
     is_stuck = any(each.state is State.STUCK for each, _ in found)
     return notice(State.STUCK if is_stuck else trouble.state, "; ".join([*texts.values(), text]))
@@ -52,18 +54,17 @@ def _restart_hint(cluster: Cluster, down: list[Replica]) -> str:
 
     The operator does not run it, because the version that a claim records may never have started.
     """
-    names = [
-        each.name
-        for each in down
-        if each.claim and cluster.template_for(each.claim) == cluster.template
-        if _awaited_version(cluster, each)
-    ]
-    if not names:
+    claims = [each.claim for each in down if each.claim and _awaited_version(cluster, each)]
+    if not claims:
         return ""
-    command = cluster.names.kubectl(f"delete pod {' '.join(names)}")
+    template, names = cluster.template, [each.member for each in claims]
+    commands = [f"delete pod {' '.join(names)}"]
+    if unassigned := [each.name for each in claims if cluster.template_for(each) != template]:
+        annotation = f"{key_of('template')}={template.digest}"
+        commands.insert(0, f"annotate pvc {' '.join(unassigned)} {annotation} --overwrite")
     return (
-        f". To start {', '.join(names)} with version {cluster.template.version}, which can make the update "
-        f"irreversible, run: {command}"
+        f". To start {', '.join(names)} with version {template.version}, which can make the update "
+        f"irreversible, run: {' && '.join(map(cluster.names.kubectl, commands))}"
     )
 
 
