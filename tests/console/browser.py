@@ -23,9 +23,10 @@ PHONE = {"width": 390, "height": 800}
 _SETTINGS = "bcrypt-cost = 4\nheartbeat-interval = 250\nelection-timeout = 2500\n"
 
 
-def console_cluster(directory):
-    """Return a three-member cluster in which only the first member's console allows editing."""
-    return Cluster(directory, extra=_SETTINGS, extra_of={0: 'console = "edit"\n'})
+def console_cluster(directory, editing=(0,)):
+    """Return a three-member cluster in which the consoles of the given members allow editing."""
+    edit = dict.fromkeys(editing, 'console = "edit"\n')
+    return Cluster(directory, extra=_SETTINGS, extra_of=edit)
 
 
 def save_snapshot(node, file):

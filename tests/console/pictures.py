@@ -113,7 +113,7 @@ def main(seconds="180"):
     FOLDER.mkdir(parents=True, exist_ok=True)
     with (
         tempfile.TemporaryDirectory() as directory,
-        console_cluster(Path(directory)) as cluster,
+        console_cluster(Path(directory), editing=range(3)) as cluster,
         Client(cluster.nodes[0].endpoint, timeout=30) as client,
         chromium() as browser,
     ):
