@@ -69,7 +69,7 @@ class Watch:
         """The latest error of the connection, while the watch waits to resume. Otherwise, None."""
         stream = self._stream
         has_ended = stream.is_closed or stream.error or self._client.is_closed
-        return None if stream.stream_id or has_ended else stream.last_error
+        return None if has_ended else stream.last_error
 
     @property
     def created_revision(self) -> Revision:

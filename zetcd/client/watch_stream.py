@@ -95,7 +95,7 @@ class WatchStream:
         self.next_revision: Revision = max(request.start_revision, 0)
         #: The error to raise once all earlier responses have been read.
         self.error: ZetcdError | None = None
-        #: The error that explains why the stream is not currently open.
+        #: The error that interrupted the watch. It is kept until the server confirms a new stream.
         self.last_error: ZetcdError | None = None
         #: How many times the watch has been rejected for an outdated token since it was last open.
         self.refusals = 0
@@ -164,6 +164,7 @@ class WatchStream:
 
     def _on_created(self, response: WatchResponse) -> None:
         self.refusals = 0
+        self.last_error = None
         if self.is_created:
             return
         self.is_created = True

@@ -242,6 +242,17 @@ def test_large_events_are_credited_by_their_bytes() -> None:
     assert credit.body.bytes > len(value)
 
 
+def test_an_interruption_lasts_until_the_server_confirms_the_new_stream() -> None:
+    dialogue, stream = begin()
+    dialogue.lose()
+    dialogue.wait(1.0)
+    dialogue.connect()
+    assert stream.stream_id
+    assert stream.last_error is not None
+    feed(dialogue, stream, watch_created())
+    assert stream.last_error is None
+
+
 def test_a_stopped_reader_gets_no_second_initial_credit_by_reconnecting() -> None:
     dialogue, stream = begin()
     unread = 2 * CREDIT_MESSAGES_STEP
