@@ -162,11 +162,12 @@ def test_members_that_wait_for_the_new_release_are_named_and_get_it_with_a_new_p
     run.edit(version="0.4.0")
     assert actions_within(run, 900, LOSSES) == []
     assert mentions(run.status["next"], "main-1", "main-2", "the update has stopped", "main-0")
+    assert run.status["next"].startswith("there is no leader")
     assert run.status["next"].endswith("delete pod main-1 main-2")
     run.restart_waiting_members()
     run.passes(120)
     assert run.model.served.leader
-    assert "delete pod" not in run.status["next"]
+    assert not any(each in run.status["next"] for each in ("delete pod", "no leader"))
 
 
 def test_waiting_members_get_the_new_release_after_they_were_assigned_the_old_one():

@@ -515,7 +515,9 @@ def test_an_only_member_that_is_down_is_more_than_degraded():
     faults.crash_loop(run, "main-0")
     run.passes(10, 1)
     assert (run.status["state"], reason(run, "Available")) == ("NoLeader", "NoLeader")
-    assert run.status["next"].startswith("main-0 exited with code 6")
+    assert run.status["next"].startswith(
+        "there is no leader, so writes fail; main-0 exited with code 6"
+    )
 
 
 def test_a_full_volume_that_cannot_grow_is_reported_and_not_refilled(run):

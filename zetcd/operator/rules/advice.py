@@ -29,16 +29,15 @@ def diagnose_member(cluster: Cluster, replica: Replica) -> Step | None:
         after = parse_duration(cluster.spec.replace_after)
         when = f"The member will be replaced at {timestamp(int(since + after))}. " if after else ""
         command = cluster.names.kubectl(f"annotate pod {name} zetcd.dev/replace=true")
-        text = f"the node hosting {name} is unreachable. {when}To replace the member now, run: {command}"
-        return step(
-            State.DEGRADED, text if cluster.leader else f"the node hosting {name} is unreachable"
-        )
+        text = f"the node hosting {name} is unreachable"
+        advice = f". {when}To replace the member now, which needs a spare node, run: {command}"
+        return step(State.DEGRADED, text + advice if cluster.leader else text)
     if pod.obstacle:
         # Ignore short delays, since a pod is briefly blocked while its volume is being provisioned.
         is_lasting = cluster.is_stable_for(pod, cluster.waits.settle)
         return step(State.STUCK, f"{name} cannot start: {pod.obstacle}") if is_lasting else None
     if pod.exit_code and not (pod.is_ready or replica.is_reachable):
-        text = f"{name} exited with code {pod.exit_code}: {pod.error}"
+        text = f"{name} exited with code {pod.exit_code}: {pod.error}".removesuffix(": ")
         return step(State.STUCK if needs_intervention(pod) else State.DEGRADED, text)
     return None
 

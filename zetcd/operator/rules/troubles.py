@@ -20,11 +20,14 @@ def member_down(cluster: Cluster) -> Step | None:
     if not found:
         return None
     texts = {other.name: each.text + _revision_hint(cluster, other) for each, other in found}
+    is_serving = cluster.leader or any(e.pod and e.pod.is_ready for e in cluster.replicas)
+    outage = [] if is_serving else ["there is no leader, so writes fail"]
     if needed := _versions_beyond_spec(cluster, [each for _, each in found]):
         version = max(needed.values(), key=release_of)
         text = f"the update has stopped: the data on {', '.join(needed)} requires version {version}"
         text += f", and has been retained. Set spec.version to {version}"
-        return notice(State.STUCK, "; ".join([*(texts[e] for e in texts if e not in needed), text]))
+        others = [each for name, each in texts.items() if name not in needed]
+        return notice(State.STUCK, "; ".join([*outage, *others, text]))
     trouble, replica = max(found, key=lambda each: _urgency(cluster, *each))
     text = texts.pop(replica.name)
     assert replica.pod is not None
@@ -34,7 +37,8 @@ def member_down(cluster: Cluster) -> Step | None:
     if _blocks_update(cluster, replica) and not cluster.leader and not replica.pod.obstacle:
         text += _restart_hint(cluster, [each for _, each in found])
     is_stuck = any(each.state is State.STUCK for each, _ in found)
-    return notice(State.STUCK if is_stuck else trouble.state, "; ".join([*texts.values(), text]))
+    state = State.STUCK if is_stuck else trouble.state
+    return notice(state, "; ".join([*outage, *texts.values(), text]))
 
 
 def _awaited_version(cluster: Cluster, replica: Replica) -> str:
