@@ -111,7 +111,8 @@ def test_an_old_manifest_whose_version_refuses_the_data_costs_no_volume(cascade,
     if cascade:
         gitops.create_again(run, Manifest(run.model.spec), cascade)
     assert actions_within(run, DAY, a.CreateClaim) == []
-    assert "the update has stopped" in run.status["next"]
+    text = run.status["next"].removeprefix("there is no leader, so writes fail; ")
+    assert text.startswith("the update has stopped")
     run.edit(version="0.4.0", image="")
     assert actions_until(run, kind=a.CreateClaim) == []
 

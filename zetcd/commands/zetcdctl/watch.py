@@ -107,8 +107,8 @@ def watch(cli: Cli, **flags: Unpack[WatchFlags]) -> None:
     if flags["interactive"]:
         _interact(cli)
         return
-    program = trailing_args()
     # Like etcdctl, treat everything after -- as the program, even if no key was given.
+    program = trailing_args()
     request = watch_create_request(flags)
     watching = ActiveWatch(cli.client.open_watch(request), request.key, program)
     try:

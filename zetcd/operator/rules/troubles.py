@@ -20,9 +20,10 @@ def member_down(cluster: Cluster) -> Step | None:
     if not found:
         return None
     texts = {other.name: each.text + _revision_hint(cluster, other) for each, other in found}
-    is_serving = cluster.leader or any(e.pod and e.pod.is_ready for e in cluster.replicas)
+    down = [each for _, each in found]
+    is_serving = cluster.leader or _has_ready_pod(cluster)
     outage = [] if is_serving else ["there is no leader, so writes fail"]
-    if needed := _versions_beyond_spec(cluster, [each for _, each in found]):
+    if needed := _versions_beyond_spec(cluster, down):
         version = max(needed.values(), key=release_of)
         text = f"the update has stopped: the data on {', '.join(needed)} requires version {version}"
         text += f", and has been retained. Set spec.version to {version}"
@@ -35,10 +36,15 @@ def member_down(cluster: Cluster) -> Step | None:
         text = _stopped_update(cluster, replica, text)
     # Whatever keeps this pod from starting, such as a missing image, could stop the other pods too.
     if _blocks_update(cluster, replica) and not cluster.leader and not replica.pod.obstacle:
-        text += _restart_hint(cluster, [each for _, each in found])
+        text += _restart_hint(cluster, down)
     is_stuck = any(each.state is State.STUCK for each, _ in found)
     state = State.STUCK if is_stuck else trouble.state
     return notice(state, "; ".join([*outage, *texts.values(), text]))
+
+
+def _has_ready_pod(cluster: Cluster) -> bool:
+    """Return whether Kubernetes reports that a member serves, even if the operator cannot reach it."""
+    return any(each.pod and each.pod.is_ready for each in cluster.replicas)
 
 
 def _awaited_version(cluster: Cluster, replica: Replica) -> str:
@@ -56,7 +62,8 @@ def _versions_beyond_spec(cluster: Cluster, down: list[Replica]) -> dict[str, st
 def _restart_hint(cluster: Cluster, down: list[Replica]) -> str:
     """Return a sentence with the command that gives the spec's version to the members whose data requires it.
 
-    The operator does not run it, because the version that a claim records may never have started.
+    The operator leaves this command to the user. A claim can record a version that its member never ran, and
+    updating such a member can make a rollback impossible.
     """
     claims = [each.claim for each in down if each.claim and _awaited_version(cluster, each)]
     if not claims:
@@ -121,8 +128,7 @@ def no_leader(cluster: Cluster) -> Step | None:
     if cluster.verdict is not None and not leader_of(cluster.verdict):
         return step(State.NO_LEADER, cluster.verdict.summary)
     if errors:
-        is_serving = any(each.pod and each.pod.is_ready for each in cluster.replicas)
-        state = State.DEGRADED if is_serving else State.NO_LEADER
+        state = State.DEGRADED if _has_ready_pod(cluster) else State.NO_LEADER
         return step(state, f"the operator is not getting a response from {errors[0]}")
     if cluster.verdict is not None:
         return step(cluster.activity or State.DEGRADED, "waiting for the member list")
