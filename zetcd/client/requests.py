@@ -9,6 +9,7 @@ from __future__ import annotations
 from typing import Final, TypedDict, Unpack
 
 from zetcd.client.arguments import as_bytes, validate_and_encode
+from zetcd.common import prefixes
 from zetcd.common.scalars import LeaseID, Revision
 from zetcd.errors import InvalidArgument
 from zetcd.messages.auth import AuthChange, AuthQuery, AuthResponse
@@ -30,7 +31,7 @@ Request = UnaryRequest | AuthChange | AuthQuery | SwitchRequest
 Response = UnaryResponse | AuthResponse | SwitchResponse
 
 #: The ``range_end`` that selects ``key`` and every key after it.
-FROM_KEY: Final = b"\0"
+FROM_KEY: Final = prefixes.FROM_KEY
 
 
 class RangeOptions(TypedDict, total=False):
@@ -84,8 +85,7 @@ def prefix_end(prefix: bytes | str) -> bytes:
     >>> prefix_end(b"ab"), prefix_end(b"a\xff"), prefix_end(b"\xff"), prefix_end(b"")
     (b'ac', b'b', b'\x00', b'\x00')
     """
-    trimmed = as_bytes("prefix", prefix).rstrip(b"\xff")
-    return trimmed[:-1] + bytes((trimmed[-1] + 1,)) if trimmed else FROM_KEY
+    return prefixes.end_of_prefix(as_bytes("prefix", prefix))
 
 
 def prefix_range(prefix: bytes | str) -> tuple[bytes, bytes]:

@@ -48,6 +48,11 @@ _closed: set[Relay] = set()
 _exiting = threading.Event()
 
 
+def why_lost(error: OSError | None) -> str:
+    """Return the reason for the end of a connection. Without an error, the server has closed it."""
+    return (error.strerror or str(error)).lower() if error else "the connection was lost"
+
+
 class Relay:
     """A server connection managed by a relay thread. The client reads from the non-blocking `socket`."""
 
@@ -77,7 +82,7 @@ class Relay:
         self._seconds = seconds
         self._server_name = server_name or address.host
         #: The reason the connection failed or was closed. Only valid once `socket` has reached EOF.
-        self.reason = "the connection was lost"
+        self.reason = why_lost(None)
         #: Whether the failure is permanent, meaning that a retry would fail in the same way.
         self.is_permanent_failure = False
         self._server: socket.socket | None = None
@@ -147,7 +152,7 @@ class Relay:
             except TimeoutError:
                 self.reason = f"no response within {self._seconds:g} s"
             except OSError as error:
-                self.reason = (error.strerror or str(error)).lower()
+                self.reason = why_lost(error)
 
     def _fail(self, reason: str) -> None:
         self.reason = reason
