@@ -59,6 +59,7 @@ _LIMIT_FIELDS: Final = {
     "0.11.0": 11,
     "0.12.0": 11,
     "0.13.0": 11,
+    "0.14.0": 11,
 }
 _SET_UP: Final = """
 role add app

@@ -29,6 +29,7 @@ RELEASES: Final = {
     "0.11.0": "19b8367a",
     "0.12.0": "24c0792b",
     "0.13.0": "73cc8eab",
+    "0.14.0": "7eb3f783",
 }
 PREVIOUS_RELEASE: Final = list(RELEASES)[-1]
 #: The releases from before the current data formats.
