@@ -10,7 +10,7 @@ spec:
   hostNetwork: true
   containers:
   - name: backup
-    image: localhost/etcd:3.6.14-zetcd.0.14.0
+    image: localhost/etcd:3.6.14-zetcd.0.15.0
     command: [zetcd, backup, run, --data-dir=/var/lib/etcd, --to=/backups, --keep=7d, --keep-daily=30, --prove-every=24h]
     volumeMounts:
     - {name: data, mountPath: /var/lib/etcd}

@@ -20,4 +20,4 @@ Shared packages
 See `docs/architecture.md` for how these packages fit together.
 """
 
-__version__ = "0.14.0"
+__version__ = "0.15.0"

@@ -1,5 +1,5 @@
 cmake_minimum_required(VERSION 4.4)
-project(zetcd VERSION 0.14.0 LANGUAGES C DESCRIPTION "Client of zetcd's native protocol")
+project(zetcd VERSION 0.15.0 LANGUAGES C DESCRIPTION "Client of zetcd's native protocol")
 
 include(GNUInstallDirs)
 find_package(PkgConfig REQUIRED)

@@ -6,7 +6,7 @@
 
   <groupId>zetcd</groupId>
   <artifactId>zetcd-client</artifactId>
-  <version>0.14.0</version>
+  <version>0.15.0</version>
   <packaging>jar</packaging>
   <name>zetcd client</name>
   <description>Client for zetcd's native protocol.</description>

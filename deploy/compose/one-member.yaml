@@ -1,7 +1,7 @@
 # One member, with its store in memory. `make image` builds the image. See docs/compose.md.
 services:
   etcd:
-    image: ${ZETCD_IMAGE:-localhost/etcd:3.6.14-zetcd.0.14.0}
+    image: ${ZETCD_IMAGE:-localhost/etcd:3.6.14-zetcd.0.15.0}
     environment:
       ETCD_DATA_DIR: /var/lib/etcd
       ETCD_LISTEN_CLIENT_URLS: http://0.0.0.0:2379

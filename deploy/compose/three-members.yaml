@@ -1,6 +1,6 @@
 # Three members, with their stores in memory. `make image` builds the image. See docs/compose.md.
 x-member: &member
-  image: ${ZETCD_IMAGE:-localhost/etcd:3.6.14-zetcd.0.14.0}
+  image: ${ZETCD_IMAGE:-localhost/etcd:3.6.14-zetcd.0.15.0}
   # Twice the default quota. Only the space that the store uses takes memory.
   shm_size: 4g
   # A stop saves the store to disk, so that the next start does not have to rebuild it.

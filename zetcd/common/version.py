@@ -35,7 +35,7 @@ PEER_RELEASE_MIN: Final = "0.13.0"
 #: The log version that a cluster uses after a downgrade.
 LOG_VERSION_PREVIOUS: Final = 3
 #: Earlier releases that use the same `LOG_VERSION`. A rollback to them has nothing to prepare.
-SAME_FORMATS: Final = ("0.4", "0.5", "0.6", "0.7", "0.8", "0.9", "0.10", "0.11", "0.12", "0.13")
+SAME_FORMATS: Final = tuple(f"0.{minor}" for minor in range(4, 15))
 #: The previous release, if it has `LOG_VERSION_PREVIOUS`, so that a rollback to it must be prepared.
 PREVIOUS_FORMATS: Final[tuple[str, ...]] = ()
 #: The release that introduced each log version.

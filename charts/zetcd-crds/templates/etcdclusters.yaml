@@ -55,7 +55,7 @@ spec:
                   maxLength: 64
                   x-kubernetes-validations:
                     - rule: self.matches('^[0-9]{1,4}[.][0-9]{1,4}[.][0-9]{1,4}([-.][-.0-9A-Za-z]+)?$')
-                      message: write a version such as 0.14.0
+                      message: write a version such as 0.15.0
                 image:
                   description: The container image for spec.version. Defaults to the operator's repository, with the version as the tag.
                   type: string

@@ -95,7 +95,7 @@ export function settingsOf(options: ClientOptions): Settings {
     token: options.token ?? "",
     keys: options.curve === undefined ? undefined : keySource(options.curve, log),
     log,
-    name: options.name ?? "zetcd-node/0.14.0",
+    name: options.name ?? "zetcd-node/0.15.0",
   };
 }
 

@@ -18,7 +18,7 @@ S3 = {"to": "s3://bucket/prod"}
 #: Invalid changes to a valid spec, each with the error that the apiserver should return.
 REFUSED = [
     ({"replicas": 2}, "write 1, 3, 5 or 7"),
-    ({"version": "latest"}, "write a version such as 0.14.0"),
+    ({"version": "latest"}, "write a version such as 0.15.0"),
     ({"storage": {"size": "3Gi"}}, "volumes cannot shrink"),
     ({"storage": {"size": "1Gi"}}, "write at least 2Gi"),
     ({"storage": {"size": "8GB"}}, "write a size in Mi, Gi or Ti"),
