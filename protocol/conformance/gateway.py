@@ -203,16 +203,16 @@ class Gateways:
         self._open: dict[Connection, asyncio.Task[None] | None] = {}
         self._has_grown = asyncio.Event()
 
-    async def start(self, count: int) -> None:
+    async def start(self, count: int, host: str = "127.0.0.1") -> None:
         """Start `count` gateways, each on its own port."""
         for number in range(count):
             server = await asyncio.start_server(
                 lambda reader, writer, number=number: self._serve(number, reader, writer),
-                "127.0.0.1",
+                socket.gethostbyname(host),
                 0,
             )
             self._servers.append(server)
-            self.endpoints.append(f"tcp://127.0.0.1:{server.sockets[0].getsockname()[1]}")
+            self.endpoints.append(f"tcp://{host}:{server.sockets[0].getsockname()[1]}")
 
     async def _serve(
         self, number: int, reader: asyncio.StreamReader, writer: asyncio.StreamWriter

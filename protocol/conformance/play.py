@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import asyncio
 import json
+import socket
 from collections.abc import Awaitable, Callable
 from pathlib import Path
 from typing import Any, Final
@@ -32,11 +33,13 @@ _QUIET_SECONDS: Final = 0.2
 _REDIRECT_SECONDS: Final = 1.0
 #: How long to watch for a request for the member list that the client should not send.
 _UNASKED_SECONDS: Final = 2.5
+#: The id of the first gateway's member. The others follow it, and a float cannot tell them all apart.
+_FIRST_MEMBER: Final = 2**53 + 1
 _WELCOME: Final = {
     "minor": 0,
     "features": FEATURES,
     "cluster_id": "18446744073709551615",
-    "member_id": "9007199254740993",
+    "member_id": str(_FIRST_MEMBER),
     "member_name": "scripted",
     "session_id": 1,
     "server_version": "0.1.0",
@@ -58,8 +61,8 @@ class Stage:
 
     def __init__(self, driver: Driver, gateways: Gateways, timeout_ms: int, own: int) -> None:
         self._driver = driver
-        #: How many of the gateways the client was given. It can only learn of the others.
-        self._own = own
+        #: The gateways that the client was given and has no reason to check.
+        self._trusted = set(range(own))
         self._timeout_ms = timeout_ms
         self._gateways = gateways
         self._connection: Connection | None = None
@@ -117,17 +120,21 @@ class Stage:
         tried: list[int] | None = None,
         token: str = "",
         strangers: tuple[int, ...] = (),
+        twins: tuple[int, ...] = (),
         cuts: int = 0,
         **fields: object,
     ) -> None:
         """Accept a session at one member, while all others fail."""
         failed: list[int] = []
-        welcome = encode("Welcome", _WELCOME | fields)
+        welcome = encode("Welcome", _welcome_of(member) | fields)
         while True:
             connection = await self._hello(token)
             if connection.gateway in strangers:
                 connection.send("WELCOME", 0, encode("Welcome", _STRANGER))
                 await _expect_nothing(connection, "another cluster")
+            elif connection.gateway in twins:
+                connection.send("WELCOME", 0, encode("Welcome", _welcome_of(connection.gateway)))
+                await _expect_nothing(connection, "a twin")
             if connection.gateway != member or failed.count(member) < cuts:
                 failed.append(connection.gateway)
                 connection.cut()
@@ -136,7 +143,7 @@ class Stage:
                 raise Failed(f"the client tries {failed} before member {member}")
             tried = None
             connection.send("WELCOME", 0, welcome)
-            greets_again = bool(token) and member >= self._own
+            greets_again = bool(token) and member not in self._trusted
             if greets_again and (hello := await connection.frames.get()):
                 if hello.kind != "HELLO" or hello.fields["token"] != token:
                     raise Failed(f"expected HELLO with the token, the client sends {hello}")
@@ -145,7 +152,11 @@ class Stage:
                 return
 
     async def _list(
-        self, members: list[int | str], learners: tuple[int, ...] = (), error: str = ""
+        self,
+        members: list[int | str],
+        learners: tuple[int, ...] = (),
+        retires: tuple[int, ...] = (),
+        error: str = "",
     ) -> None:
         """Answer the client's next request for the member list."""
         frame = await self._session.lists.get()
@@ -157,10 +168,11 @@ class Stage:
             self._session.send("ERR", frame.request_id, _error(error))
             return
         endpoints = self._gateways.endpoints
+        self._trusted.difference_update(retires)
         ports = [each.rpartition(":")[2] for each in endpoints]
         listed = [
             {
-                "id": number + 1,
+                "id": str(_FIRST_MEMBER + each if isinstance(each, int) else number + 1),
                 "native_urls": [endpoints[each] if isinstance(each, int) else each.format(*ports)],
                 "is_learner": each in learners,
             }
@@ -186,7 +198,7 @@ class Stage:
                 raise Failed(self._gateways.failure)
         if hello.kind != "HELLO" or 0 not in hello.fields["minors"]:
             raise Failed(f"a session begins with {hello}")
-        if self._session.gateway >= self._own:
+        if self._session.gateway not in self._trusted:
             token = ""
         if hello.fields["token"] != token:
             raise Failed(f"HELLO has the token {hello.fields['token']!r}, not {token!r}")
@@ -336,7 +348,7 @@ class Stage:
                 connection.cut()
             elif answer != "silence":
                 features = [*FEATURES, "leaderless"] if answer == "leaderless" else FEATURES
-                welcome = _STRANGER if answer == "stranger" else _WELCOME
+                welcome = _STRANGER if answer == "stranger" else _welcome_of(connection.gateway)
                 connection.send("WELCOME", 0, encode("Welcome", welcome | {"features": features}))
             await _expect_nothing(connection, "a member that it only greets")
             self._found = connection.gateway
@@ -388,6 +400,10 @@ class Stage:
 
     async def _cut(self, _: object) -> None:
         self._session.cut()
+
+
+def _welcome_of(gateway: int) -> dict[str, object]:
+    return _WELCOME | {"member_id": str(_FIRST_MEMBER + gateway)}
 
 
 async def _has_stayed(connection: Connection, hellos: int) -> bool:
@@ -443,7 +459,8 @@ def _patience(driver: Driver) -> float:
 async def play(dialogue: dict[str, Any], driver: Driver) -> str:
     """Run a dialogue and return a description of the client's failure, or "" if it passed."""
     gateways = Gateways()
-    await gateways.start(dialogue.get("members", 2))
+    host = socket.gethostname() if dialogue.get("named") else "127.0.0.1"
+    await gateways.start(dialogue.get("members", 2), host)
     options = {"timeout_ms": _NEVER_MS, **dialogue.get("open", {})}
     own = gateways.endpoints[: dialogue.get("own")]
     stage = Stage(driver, gateways, options["timeout_ms"], len(own))

@@ -2,23 +2,23 @@
 
 See docs/reference/protocol.md, "Following the membership".
 
-Invariant: a URL that is not the client's own is admitted only with the cluster id that an own URL has shown.
+Invariant: a learned or retired URL is admitted only if the client's keys vouch for it, or if it shows the last
+session's cluster id and the id of no removed member.
 """
 
 from __future__ import annotations
 
 import contextlib
-from collections.abc import Callable, Iterable, Iterator
+from collections.abc import Callable, Iterable, Iterator, Mapping
 from itertools import chain, zip_longest
 from typing import Final, NamedTuple
 
 from zetcd.client.options import ClientOptions, is_web, parse_endpoint, uses_tls
 from zetcd.client.requests import Response
 from zetcd.client.responses import DECODE_FAILURES, decode_response
-from zetcd.client.web import socket_path_of
 from zetcd.common.name_lookup import is_loopback
 from zetcd.errors import InvalidArgument
-from zetcd.messages.client import HEADER_BYTES, FrameType, unpack_header
+from zetcd.messages.client import HEADER_BYTES, FrameType, Welcome, unpack_header
 from zetcd.messages.cluster import Member
 
 _URLS_MAX: Final = 64
@@ -31,12 +31,11 @@ _LIST_SECONDS: Final = 60.0
 class Endpoints(NamedTuple):
     """What a client knows of its cluster's URLs."""
 
-    cluster_id: int
     preferred: tuple[str, ...]
     spares: tuple[str, ...] = ()
-    listed: tuple[str, ...] = ()
-    #: The own URLs that an earlier list had, and the latest one lacks.
-    retired: frozenset[str] = frozenset()
+    is_following: bool = False
+    #: The URLs and the member ids that any list had, with whether the latest one has them. Only own URLs are kept.
+    seen: Mapping[str | int, bool] = {}
     #: The URL that gave the list.
     source: str = ""
     #: When the list was requested.
@@ -47,65 +46,66 @@ class Membership:
     """The endpoints of a client. Its other connections share this object, because any of them may be idle for long."""
 
     def __init__(self, options: ClientOptions) -> None:
-        self.own = own = options.endpoints
-        self.is_followed = options.is_following
+        self._own = own = options.endpoints
+        self._is_forced = bool(options.follows_members)
         self._is_web = is_web(own[0])
         has_tls = any(map(uses_tls, own))
-        self._is_encrypted = has_tls if self._is_web else bool(options.curve.server_keys_file)
+        has_ca = has_tls and options.tls.ca_file and not options.tls.skips_verification
+        self._authenticates = bool(has_ca if self._is_web else options.curve.server_keys_file)
         self._scheme = "https://" if has_tls else "http://" if self._is_web else "tcp://"
+        #: The id that the last session showed, or 0.
+        self.cluster_id = 0
         #: Replaced as a whole, so that other threads need no lock.
-        self.endpoints = Endpoints(0, own)
+        self.endpoints = Endpoints(own, is_following=self._is_forced)
 
     @property
     def has_several(self) -> bool:
         endpoints = self.endpoints
         return len(endpoints.preferred) + len(endpoints.spares) > 1
 
-    def admits(self, endpoint: str, cluster_id: int) -> bool:
-        """Return whether the client may use ``endpoint``, which has shown ``cluster_id``."""
-        return endpoint in self.own or 0 != cluster_id == self.endpoints.cluster_id
+    def trusts(self, endpoint: str) -> bool:
+        """Return whether ``endpoint`` needs no check."""
+        return endpoint in self._own and self.endpoints.seen.get(endpoint, True)
 
-    def record_welcome(self, endpoint: str, cluster_id: int) -> None:
-        """Forget the list if an own URL belongs to another cluster now. An id of 0 is unknown."""
-        if endpoint in self.own and cluster_id not in (0, self.endpoints.cluster_id):
-            self.endpoints = Endpoints(cluster_id, self.own)
+    def admits(self, endpoint: str, welcome: Welcome) -> bool:
+        """Return whether the client may use ``endpoint``, which has answered with ``welcome``."""
+        is_member = self.endpoints.seen.get(welcome.member_id, True)
+        is_known = is_member and 0 != welcome.cluster_id == self.cluster_id
+        return is_known or self._authenticates or self.trusts(endpoint)
 
     def record_list(
         self, source: str, cluster_id: int, members: Iterable[Member], asked_at: float
     ) -> None:
         """Replace the list with the one that ``source`` has given, unless another connection has got a later one."""
-        old, own = self.endpoints, self.own
-        if cluster_id != old.cluster_id or asked_at < old.asked_at:
+        old, own = self.endpoints, self._own
+        if cluster_id != self.cluster_id or asked_at < old.asked_at:
             return
-        urls = (self._usable_urls(each, source) for each in members if not each.is_learner)
-        listed = tuple(dict.fromkeys(filter(None, chain(*zip_longest(*urls)))))[:_URLS_MAX]
-        retired = old.retired.union(old.listed).intersection(own).difference(listed, (source,))
+        voters = [each for each in members if not each.is_learner]
+        urls = chain(*zip_longest(*map(self._usable_urls, voters)))
+        listed = tuple(dict.fromkeys(filter(None, urls)))[:_URLS_MAX]
+        seen = {each: False for each in old.seen if each != source}
+        seen |= {each: True for each in listed if each in own} | {each.id: True for each in voters}
+        shared = tuple(each for each in listed if self._is_forced or not is_loopback(_host(each)))
+        is_following = old.is_following or any(each in own for each in shared)
+        learned = shared if is_following else ()
         had_left = any(each not in own for each in old.preferred)
-        if source not in own or (had_left and source in listed):
-            preferred = listed or (source,)
+        if source not in own or (had_left and source in learned):
+            preferred = learned or (source,)
         else:
-            preferred = tuple(each for each in own if each not in retired)
-        spares = tuple(each for each in dict.fromkeys(listed + own) if each not in preferred)
-        self.endpoints = Endpoints(cluster_id, preferred, spares, listed, retired, source, asked_at)
+            preferred = tuple(each for each in own if seen.get(each, True))
+        spares = tuple(each for each in dict.fromkeys(learned + own) if each not in preferred)
+        self.endpoints = Endpoints(preferred, spares, is_following, seen, source, asked_at)
 
-    def _usable_urls(self, member: Member, source: str) -> Iterator[str]:
-        is_source_local = _is_local(source)
+    def _usable_urls(self, member: Member) -> Iterator[str]:
         for text in member.client_urls if self._is_web else member.native_urls:
             with contextlib.suppress(InvalidArgument):
                 url = parse_endpoint(text) if text.startswith(self._scheme) else ""
-                if not url or _host_of(url) in _UNSPECIFIED_HOSTS:
-                    continue
-                # An unencrypted connection to this machine may be a tunnel, which the password must not leave.
-                if _is_local(url) == is_source_local or (is_source_local and self._is_encrypted):
+                if url and _host(url) not in _UNSPECIFIED_HOSTS:
                     yield url
 
 
-def _host_of(url: str) -> str:
+def _host(url: str) -> str:
     return url.partition("://")[2].rpartition(":")[0].strip("[]").lower()
-
-
-def _is_local(url: str) -> bool:
-    return url.startswith("ipc://") or bool(socket_path_of(url)) or is_loopback(_host_of(url))
 
 
 class ListRequests:

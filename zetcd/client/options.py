@@ -40,7 +40,7 @@ class ClientOptions:
     #: ``unix://`` or ``unixs://`` URLs for the etcd API.
     endpoints: tuple[str, ...] = (DEFAULT_ENDPOINT,)
     #: Whether to learn the members' URLs, and use them when none of ``endpoints`` serves. By default, a client does so
-    #: if it has several endpoints.
+    #: if it has several endpoints, and the members advertise one of them that is not a loopback address.
     follows_members: bool | None = None
     #: The default timeout for a call, including retries and failover.
     timeout: float = 5.0
@@ -94,8 +94,8 @@ class ClientOptions:
             raise InvalidArgument(field="endpoints", value=",".join(self.endpoints), limit=limit)
 
     @property
-    def is_following(self) -> bool:
-        """Whether the client follows the membership."""
+    def lists_members(self) -> bool:
+        """Whether the client asks for the member list, from which it decides whether to follow."""
         return len(self.endpoints) > 1 if self.follows_members is None else self.follows_members
 
 

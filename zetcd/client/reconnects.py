@@ -9,7 +9,7 @@ from zetcd.client.call import Call
 from zetcd.client.connection import backoff_delay
 from zetcd.client.membership import Endpoints, Membership
 from zetcd.client.options import ClientOptions
-from zetcd.errors import Code, ZetcdError
+from zetcd.errors import Code, KeyHidden, ZetcdError
 from zetcd.messages.lease import LeaseKeepAliveRequest
 
 #: The number of consecutive rejected requests after which the client tries another member.
@@ -68,7 +68,7 @@ class ReconnectPolicy:
         self.failures += 1
         if not moves:
             return
-        _, preferred, spares, *_ = self._current()
+        preferred, spares, *_ = self._current()
         if spares and self._moves_count % (len(preferred) + 1) == 0:
             self._move_to(spares[self._spares_tried % len(spares)])
             self._spares_tried += 1
@@ -77,7 +77,7 @@ class ReconnectPolicy:
 
     def final_refusal(self, failed: str) -> ZetcdError | None:
         """Return the error for all calls, if the failure at ``failed`` leaves no endpoint that could accept them."""
-        _, preferred, spares, *_ = self.members.endpoints
+        preferred, spares, *_ = self.members.endpoints
         if (spares and failed in preferred) or any(each not in self.refusals for each in preferred):
             return None
         return self.refusals[failed if failed in preferred else preferred[-1]]
@@ -140,10 +140,18 @@ class Liveness:
             and now - max(self._renewing_since, self._written_at) >= _STALL_SECONDS
         )
 
-    def record_unavailable(self) -> bool:
+    def record_refusal(self, error: ZetcdError, now: float) -> bool:
         """Record a rejected request, and return whether the client should try another member."""
+        if isinstance(error, KeyHidden):  # This member serves, and the others hide the key too.
+            self.last_response, self.unavailable_count = now, 0
+        if isinstance(error, KeyHidden) or error.code is not Code.UNAVAILABLE:
+            return False
         self.unavailable_count += 1
         return self.unavailable_count >= _UNAVAILABLE_MAX
+
+    def has_ignored(self, call: Call) -> bool:
+        """Return whether the member has answered nothing since ``call``, which has timed out, was sent."""
+        return self.last_response < call.sent_at and not isinstance(call.last_error, KeyHidden)
 
     def is_new(self, now: float) -> bool:
         return now < self._ready_at + _MOVE_INTERVAL_SECONDS

@@ -25,7 +25,7 @@ def _has_leader(frame: bytes, endpoint: str, members: Membership) -> bool:
         welcome = decode_welcome(frame[HEADER_BYTES:])
     except DECODE_FAILURES:
         return False
-    return LEADERLESS not in welcome.features and members.admits(endpoint, welcome.cluster_id)
+    return LEADERLESS not in welcome.features and members.admits(endpoint, welcome)
 
 
 class LeaderSearch:
@@ -45,7 +45,7 @@ class LeaderSearch:
         """
         link = self.link
         if not self._endpoints:
-            _, preferred, spares, *_ = members.endpoints
+            preferred, spares, *_ = members.endpoints
             position = preferred.index(current) if current in preferred else 0
             endpoints = preferred[position:] + preferred[:position] + spares
             self._endpoints.extend([each for each in endpoints if each != current])

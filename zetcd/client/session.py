@@ -139,7 +139,7 @@ class ClientSession:
         self.connections_count = 0
         self._reconnects = ReconnectPolicy(options, rng)
         self._lists = ListRequests()
-        #: Whether the connection is to a learned endpoint that has not shown its cluster id yet.
+        #: Whether the connection is to a learned or retired endpoint that has not passed its check yet.
         self._is_greeting = False
         self._liveness = Liveness(options.ping_interval)
         self._last_id = 0
@@ -393,12 +393,12 @@ class ClientSession:
         credentials until the cluster was known, send a second hello that presents them.
         """
         members, endpoint = self.members, self._endpoint
-        if not members.admits(endpoint, welcome.cluster_id):
-            ids = f"{welcome.cluster_id:x}, not {members.endpoints.cluster_id:x}"
-            reason = f"{endpoint}: this member's URL now belongs to the cluster {ids}"
+        if not members.admits(endpoint, welcome):
+            ids = f"member {welcome.member_id:x} of the cluster {welcome.cluster_id:x}"
+            reason = f"{endpoint}: {ids} is no member of the cluster {members.cluster_id:x}"
             self._end_connection(NotConnected(reason), now)
             return False
-        members.record_welcome(endpoint, welcome.cluster_id)
+        members.cluster_id = welcome.cluster_id or members.cluster_id
         if self._is_greeting and (self._login.token or is_web(endpoint)):
             self._send_hello(now, is_greeting=False)
             return False
@@ -507,7 +507,7 @@ class ClientSession:
         else:
             self._fail(call, error)
         is_urgent = self._liveness.endangers_lease(call, error, now)
-        if is_urgent or (error.code is Code.UNAVAILABLE and self._liveness.record_unavailable()):
+        if is_urgent or self._liveness.record_refusal(error, now):
             self._fail_over(error, now, is_urgent=is_urgent)
 
     def _stream_refused(self, stream: WatchStream, error: ZetcdError, now: float) -> None:
@@ -600,7 +600,7 @@ class ClientSession:
 
     def _ask_for_members(self, now: float) -> None:
         has_room = len(self._inflight) < self._inflight_max
-        if now >= self._lists.due_at and self.members.is_followed and has_room:
+        if now >= self._lists.due_at and self.options.lists_members and has_room:
             self._lists.record_request(self._send_own(MemberListRequest()), now)
 
     def _send_own(self, request: Request) -> int:
@@ -673,7 +673,7 @@ class ClientSession:
         self.connection = Connection(self.connections_count, self._reconnects.next_endpoint())
         self.state = SessionState.CONNECTING
         self.outbox.clear()
-        self._send_hello(now, is_greeting=self.connection.endpoint not in self.members.own)
+        self._send_hello(now, is_greeting=not self.members.trusts(self.connection.endpoint))
 
     def _send_hello(self, now: float, *, is_greeting: bool) -> None:
         self._is_greeting = is_greeting
@@ -864,7 +864,7 @@ class ClientSession:
             error = call.timeout_error(self._blocking_error())
             self._fail(call, at_deadline(error))
             is_urgent = is_urgent or self._liveness.endangers_lease(call, error, now)
-            if is_urgent or (is_inflight and self._liveness.last_response < call.sent_at):
+            if is_urgent or (is_inflight and self._liveness.has_ignored(call)):
                 needs_move = error
         self._waiting = deque(call for call in self._waiting if not call.is_done)
         self.fence.held = [call for call in self.fence.held if not call.is_done]

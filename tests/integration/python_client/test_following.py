@@ -38,7 +38,7 @@ def test_only_the_same_cluster_gets_the_login_at_a_learned_url(kind, shared, tmp
         session = LeaseSession(client, ttl=600)
         stack.callback(session.orphan)
         Lock(session, "lock").acquire()
-        wait_until(lambda: client.wait(0.1) or client._members.endpoints.listed, "a list")
+        wait_until(lambda: client.wait(0.1) or client._members.endpoints.spares, "a list")
 
         own.route(None)
         learned.route(shared.endpoints if kind == "tcp" else shared.http_endpoints)

@@ -7,6 +7,7 @@ from tests.unit.client.scripted_server import welcome
 from zetcd.client import ClientOptions
 from zetcd.client.curve import CurveOptions
 from zetcd.client.membership import Membership
+from zetcd.client.web import TlsOptions
 from zetcd.errors import NoLeader, NotConnected, PermissionDenied
 from zetcd.messages.client import FrameType, pack_frame
 from zetcd.messages.cluster import Member, MemberListRequest, MemberListResponse
@@ -16,46 +17,95 @@ from zetcd.messages.kv import RangeRequest, ResponseHeader
 KEYS = CurveOptions(server_keys_file="members.pub")
 
 
-def listed(own, *members, **options):
-    membership = Membership(ClientOptions(endpoints=own, **options))
-    membership.record_welcome(own[0], 7)
-    membership.record_list(own[0], 7, [Member(1, "", (), x, native_urls=x) for x in members], 0)
-    return membership.endpoints.listed
+def membership_of(own, **options):
+    membership = Membership(ClientOptions(endpoints=tuple(own.split(",")), **options))
+    membership.cluster_id = 7
+    return membership
+
+
+def tell(membership, source, members):
+    """Give a list, in which ``members`` maps each id to its URLs. Return the spares."""
+    found = [Member(number, "", (), urls, native_urls=urls) for number, urls in members.items()]
+    membership.record_list(source, 7, found, 0)
+    return membership.endpoints.spares
 
 
 @pytest.mark.parametrize(
-    ("own", "options", "expected"),
+    ("own", "expected"),
     [
-        ("tcp://a:1", {}, ("tcp://far:1",)),
-        ("tcp://a:1", {"curve": KEYS}, ("tcp://far:1",)),
-        ("tcp://127.0.0.1:9", {}, ("tcp://[::1]:1",)),
-        ("ipc:///run/z", {}, ("tcp://[::1]:1",)),
-        ("tcp://localhost:9", {"curve": KEYS}, ("tcp://far:1", "tcp://[::1]:1")),
-        ("http://a:1", {}, ("http://far:1",)),
-        ("unix:///run/z", {}, ("http://127.0.0.2:1",)),
-        ("https://a:1", {}, ("https://far:1",)),
-        ("http://a:1,https://b:1", {}, ("https://far:1",)),
-        ("https://127.0.0.1:9", {}, ("https://far:1", "https://localhost:1")),
+        ("tcp://a:1", ("tcp://far:1", "tcp://[::1]:1")),
+        ("ipc:///run/z", ("tcp://far:1", "tcp://[::1]:1")),
+        ("http://a:1", ("http://far:1", "http://127.0.0.2:1")),
+        ("unix:///run/z", ("http://far:1", "http://127.0.0.2:1")),
+        ("https://a:1", ("https://far:1", "https://localhost:1")),
+        ("http://a:1,https://b:1", ("https://far:1", "https://localhost:1")),
     ],
 )
-def test_a_learned_url_has_the_same_protocol_and_protection(own, options, expected):
+def test_a_learned_url_has_the_same_protocol_and_protection(own, expected):
     far = ("tcp://far:1", "http://far:1", "https://far:1", "tcp://[::]:1", "https://0.0.0.0:1")
     near = ("tcp://[::1]:1", "http://127.0.0.2:1", "https://localhost:1", "unix:///run/other")
-    assert listed(tuple(own.split(",")), far, near, **options) == expected
+    membership = membership_of(own, follows_members=True)
+    assert tell(membership, own.split(",")[0], {1: far, 2: near}) == expected
+
+
+@pytest.mark.parametrize(
+    ("own", "expected"),
+    [
+        ("tcp://proxy:1,tcp://a:1", ("tcp://d:1",)),
+        ("tcp://proxy:1,tcp://a:30001", ()),
+        ("tcp://proxy:1,tcp://localhost:1", ()),
+    ],
+)
+def test_by_default_a_client_follows_if_a_member_advertises_a_remote_url_of_its_own(own, expected):
+    members = {1: ("tcp://a:1", "tcp://localhost:1"), 2: ("tcp://d:1",)}
+    assert tell(membership_of(own), "tcp://proxy:1", members) == expected
+
+
+def test_a_client_goes_on_following_when_its_own_urls_have_left_the_list():
+    membership = membership_of("tcp://a:1,tcp://b:1")
+    tell(membership, "tcp://a:1", {1: ("tcp://a:1",), 3: ("tcp://c:1",)})
+    tell(membership, "tcp://c:1", {3: ("tcp://c:1",), 4: ("tcp://d:1",)})
+    assert membership.endpoints[:2] == (("tcp://c:1", "tcp://d:1"), ("tcp://a:1", "tcp://b:1"))
 
 
 def test_a_list_takes_the_members_in_turn_up_to_a_limit():
-    found = listed(ENDPOINTS, *(tuple(f"tcp://{x}:{n}" for n in range(1, 99)) for x in "de"))
+    members = {ord(x): tuple(f"tcp://{x}:{n}" for n in range(1, 99)) for x in "de"}
+    found = tell(membership_of("tcp://a:1", follows_members=True), "tcp://a:1", members)
     assert found[:3] == ("tcp://d:1", "tcp://e:1", "tcp://d:2")
     assert len(found) == 64
 
 
 def test_a_late_list_of_the_previous_cluster_is_ignored():
-    membership = Membership(ClientOptions(endpoints=ENDPOINTS))
-    membership.record_welcome(ENDPOINTS[0], 8)
-    membership.record_list("tcp://d:1", 7, [Member(1, native_urls=("tcp://d:1",))], 0)
-    assert membership.endpoints.preferred == ENDPOINTS
-    assert not membership.admits("tcp://d:1", 7)
+    membership = membership_of("tcp://a:1", follows_members=True)
+    membership.cluster_id = 8
+    assert not tell(membership, "tcp://a:1", {1: ("tcp://d:1",)})
+
+
+def test_a_retired_url_admits_a_new_member_and_is_trusted_again_once_it_is_listed():
+    one, two = "tcp://127.0.0.1:1", "tcp://127.0.0.1:2"
+    membership = membership_of(f"{one},{two}")
+    tell(membership, one, {1: (one,), 2: (two,)})
+    assert tell(membership, one, {1: (one,)}) == tell(membership, one, {1: (one,)}) == (two,)
+    shown = [welcome(cluster_id=x, member_id=y) for x, y in ((7, 2), (8, 3), (0, 0), (7, 3))]
+    assert [membership.admits(two, each) for each in shown] == [False, False, False, True]
+    assert not tell(membership, one, {1: (one,), 3: (two,)})
+    assert membership.trusts(two)
+
+
+@pytest.mark.parametrize(
+    ("scheme", "options", "expected"),
+    [
+        ("tcp", {}, False),
+        ("tcp", {"curve": KEYS}, True),
+        ("https", {}, False),
+        ("https", {"tls": TlsOptions(ca_file="ca.pem")}, True),
+        ("https", {"tls": TlsOptions(ca_file="ca.pem", skips_verification=True)}, False),
+        ("https", {"tls": TlsOptions(cert_file="me.pem", key_file="me.key")}, False),
+    ],
+)
+def test_only_the_keys_that_a_client_was_given_vouch_for_a_new_id(scheme, options, expected):
+    membership = membership_of(f"{scheme}://a:1", **options)
+    assert membership.admits(f"{scheme}://d:1", welcome(cluster_id=8)) == expected
 
 
 def lists_during(dialogue, seconds):
@@ -69,7 +119,7 @@ def lists_during(dialogue, seconds):
 
 
 def following(*urls):
-    dialogue = Dialogue(follows_members=None)
+    dialogue = Dialogue(follows_members=True)
     dialogue.session.cancel(dialogue.call(RangeRequest(b"a")), dialogue.now)
     dialogue.connect()
     assert not lists_during(dialogue, 0.5)
@@ -95,10 +145,10 @@ def test_a_client_that_has_slept_takes_its_unread_list_unless_it_has_a_later_one
     members = dialogue.session.members
     old, later = (Member(1, native_urls=(each,)) for each in ("tcp://old:1", "tcp://later:1"))
     if has_later:  # A lease's connection has got it.
-        members.record_list(ENDPOINTS[1], members.endpoints.cluster_id, [later], dialogue.now + 60)
+        members.record_list(ENDPOINTS[1], members.cluster_id, [later], dialogue.now + 60)
     body = encode(MemberListResponse(ResponseHeader(1, 1), (old,)))
     dialogue.session.wake(dialogue.now + 99, lambda: [pack_frame(FrameType.RES, request_id, body)])
-    assert members.endpoints.listed == (later if has_later else old).native_urls
+    assert members.endpoints.spares == (later if has_later else old).native_urls
 
 
 def test_an_error_names_a_preferred_url_and_a_refusal_waits_for_the_spare():
@@ -139,4 +189,5 @@ def test_the_error_names_both_ids_if_another_cluster_has_taken_the_members_urls(
         elif dialogue.endpoint:
             dialogue.lose()
         dialogue.wait(0.3)
-    assert "bad, not c1" in str(call.error)
+    assert "cluster bad" in str(call.error)
+    assert "cluster c1" in str(call.error)

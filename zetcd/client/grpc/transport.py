@@ -100,7 +100,7 @@ class GrpcTransport:
             user=options.user,
             password=options.password,
             stale_token=self._unanswered_tokens.get(endpoint, ""),
-            needs_cluster_id=options.is_following,
+            needs_cluster_id=options.lists_members,
         )
         self.number = number
         self._endpoint = endpoint
