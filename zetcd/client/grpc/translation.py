@@ -254,7 +254,8 @@ class GrpcAdapter:
         #: The user to log in as during the session handshake. Subsequent logins are handled by the session.
         self._user = user
         self._password = password
-        self._has_password = bool(user)
+        #: The refusals of Status that open a session. Some versions of etcd deny that call to all users but root.
+        self._harmless = (PermissionDenied.number,) if user else _NO_USER
         self._metadata: dict[str, str] = {}
         #: The active calls, keyed by HTTP/2 stream id.
         self._calls: dict[int, _Request | _HandshakeCall | _Watch | _Snapshot] = {}
@@ -486,8 +487,8 @@ class GrpcAdapter:
             self._start_handshake_call(STATUS)
         elif self._user and error.number in (InvalidAuthToken.number, AuthOldRevision.number):
             self._authenticate()
-        elif call.path == STATUS and not self._has_password and error.number in _NO_USER:
-            # Open the session anyway, because the client may log in later. Until it does, errors are reported on
+        elif call.path == STATUS and error.number in self._harmless:
+            # Open the session anyway, because the client may log in later, or need no status. Errors are reported on
             # individual calls.
             if self._needs_cluster_id:
                 self._greet()

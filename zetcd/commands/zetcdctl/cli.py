@@ -11,7 +11,7 @@ import socket
 import sys
 import time
 from collections.abc import Callable, Iterator, Sequence
-from contextlib import contextmanager
+from contextlib import contextmanager, suppress
 from dataclasses import dataclass, field, replace
 from typing import Any, Final, cast
 
@@ -42,7 +42,7 @@ from zetcd.commands.zetcdctl.probing import probed_scheme
 from zetcd.commands.zetcdctl.standard_input import read_input
 from zetcd.common.go_text import parse_int, quote, text_bytes
 from zetcd.common.units import seconds_in
-from zetcd.errors import NotConnected
+from zetcd.errors import NotConnected, PermissionDenied
 lazy from zetcd.commands.zetcdctl.own_machine import is_local
 
 #: The context key that stores the arguments after ``--``, for commands that run another program.
@@ -321,7 +321,8 @@ class Cli:
         Raises:
             ZetcdError: no member responds within the normal command timeout.
         """
-        self.client.status()
+        with suppress(PermissionDenied):  # Some versions of etcd tell their status only to root.
+            self.client.status()
         return self.flags.command_timeout if "command_timeout" in self.given else _LONG_SECONDS
 
     def options(self, endpoints: Sequence[str] = ()) -> ClientOptions:

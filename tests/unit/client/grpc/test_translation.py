@@ -204,6 +204,15 @@ def test_who_is_nobody_may_log_in_later() -> None:
     assert member.call().head.get("token") == "secret"
 
 
+def test_a_user_who_is_denied_the_status_gets_a_session() -> None:
+    member = Member(user="al", password="pw")
+    member.say(FrameType.HELLO, 0, ClientHello(token="secret"))
+    refuse(member, Code.PERMISSION_DENIED, "permission denied")
+    assert member.heard(Welcome, FrameType.WELCOME)
+    member.say(FrameType.REQ, 5, PutRequest(b"k", b"v"))
+    assert member.call().head.get("token") == "secret"
+
+
 def test_a_bad_token_without_a_password_is_reported_by_the_first_call() -> None:
     member = Member()
     member.say(FrameType.HELLO, 0, ClientHello(token="forged"))
