@@ -1,11 +1,13 @@
 """Checks on a real member that the keys of short leases stay unread after a restore, and that the rest goes on."""
 
+import logging
 import re
+from concurrent.futures import ThreadPoolExecutor
 from pathlib import Path
 
 import pytest
 
-from tests.integration.cluster import Cluster, client_of, wait_until
+from tests.integration.cluster import PATIENCE_SECONDS, Cluster, client_of, wait_until
 from tests.integration.snapshot_files import make_member
 from zetcd.client import Client, LeaseSession, Lock
 from zetcd.errors import KeyHidden, LeaseNotFound
@@ -59,3 +61,28 @@ def test_a_restore_hides_keys_until_their_leases_end_and_a_move_does_not(tmp_pat
         restore(cluster, file, "--bump-revision=0")
         with client_of(cluster) as client:
             assert client.get(b"service/leader").kvs[0].value == b"former"
+
+
+@pytest.mark.parametrize("url", ["endpoint", "client_url"])
+def test_a_new_cache_waits_for_a_hidden_key_and_the_others_stay_connected(url, tmp_path, caplog):
+    caplog.set_level(logging.WARNING, "zetcd.client")
+    file = tmp_path / "copy.db"
+    with ThreadPoolExecutor() as pool, Cluster(tmp_path, 1) as cluster:
+        with client_of(cluster) as client, file.open("wb") as written:
+            client.put(b"service/plain", b"kept")
+            client.put(b"service/leader", b"former", lease=client.lease_grant(60, LEADER).id)
+            client.save_snapshot(written.write)
+        restore(cluster, file)
+        endpoint = getattr(cluster.nodes[0], url)
+        both = [endpoint, endpoint.replace("127.0.0.1", "localhost")]
+        with Client(both, timeout=PATIENCE_SECONDS) as client, client.cache_prefix("settings/"):
+            opening = pool.submit(client.cache_prefix, "service/", timeout=2)
+            wait_until(lambda: f"{LEADER:016x}" in caplog.text, "the cache says why it waits")
+            for _ in range(3):
+                with pytest.raises(KeyHidden):
+                    client.get(b"service/leader", timeout=2)
+            client.lease_revoke(LEADER)
+            with opening.result(PATIENCE_SECONDS) as cache:
+                assert cache.copy() == {b"service/plain": b"kept"}
+            assert len(caplog.records) == 1
+            assert client._session.connections_count == 1

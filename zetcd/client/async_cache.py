@@ -22,7 +22,7 @@ from zetcd.client.connection import Connection, backoff_delay
 from zetcd.client.log import logger, logging_failure
 from zetcd.client.requests import prefix_range
 from zetcd.common.scalars import Revision
-from zetcd.errors import NotConnected, ZetcdError
+from zetcd.errors import KeyHidden, NotConnected, ZetcdError
 from zetcd.messages.client import NEED_LEADER
 from zetcd.messages.kv import EventType
 from zetcd.messages.watch import WatchResponse
@@ -154,7 +154,13 @@ class AsyncPrefixCache(_AcceptsText, Mapping[bytes, bytes]):
                 await self._connect()
 
     async def _open(self) -> Self:
-        await self._connect()
+        for attempts in itertools.count():
+            try:
+                await self._connect()
+                break
+            except KeyHidden as error:  # The member has held the request for most of its timeout.
+                if not attempts:
+                    logger().warning("the cache of %r waits: %s", self._prefix, error)
         self._tell()
         self._background.start()
         return self

@@ -24,7 +24,7 @@ from zetcd.client.connection import Connection, backoff_delay
 from zetcd.client.log import logger, logging_failure
 from zetcd.client.requests import prefix_range
 from zetcd.common.scalars import Revision
-from zetcd.errors import NotConnected, ZetcdError
+from zetcd.errors import KeyHidden, NotConnected, ZetcdError
 from zetcd.messages.client import NEED_LEADER
 from zetcd.messages.kv import EventType
 from zetcd.messages.watch import WatchResponse
@@ -156,7 +156,13 @@ class PrefixCache(_AcceptsText, Mapping[bytes, bytes]):
                 self._connect()
 
     def _open(self) -> Self:
-        self._connect()
+        for attempts in itertools.count():
+            try:
+                self._connect()
+                break
+            except KeyHidden as error:  # The member has held the request for most of its timeout.
+                if not attempts:
+                    logger().warning("the cache of %r waits: %s", self._prefix, error)
         self._tell()
         self._background.start()
         return self
