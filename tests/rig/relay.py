@@ -2,6 +2,7 @@
 
 import asyncio
 import contextlib
+import socket
 
 from tests.ports import free_port
 from tests.rig.loop_thread import LoopThread
@@ -11,12 +12,13 @@ from tests.rig.proxy import copy_bytes, serve_caller
 class Relay:
     """Forwards a port to the member at a URL, or to nobody, and records what the clients send."""
 
-    def __init__(self, scheme, on_visit=lambda _: None):
+    def __init__(self, scheme, on_visit=lambda _: None, host="127.0.0.1"):
         self._on_visit = on_visit
         self._port, self._target, self._writers = free_port(), None, []
-        self.url, self.heard = f"{scheme}://127.0.0.1:{self._port}", bytearray()
+        self.url, self.heard = f"{scheme}://{host}:{self._port}", bytearray()
         self._thread = LoopThread("relay")
-        self._server = self._thread.call(asyncio.start_server(self._serve, "127.0.0.1", self._port))
+        listening = asyncio.start_server(self._serve, socket.gethostbyname(host), self._port)
+        self._server = self._thread.call(listening)
 
     async def _serve(self, reader, writer):
         async def record(member):

@@ -15,7 +15,7 @@ GLOBAL_FLAGS = {
     Flag("endpoints", LIST): "comma-separated list of endpoints; use tcp://host:2382 for the native protocol, and "
     "http:// or https:// for the etcd API",
     Flag("follow-members", SWITCH): "let long-running commands turn to the members' advertised URLs when none of "
-    "the endpoints serves (default: true with several endpoints)",
+    "the endpoints serves (default: if the members advertise one of several remote endpoints, except for make-mirror)",
     Flag("write-out"): "output format (fields, json, simple, table)",
     Flag("hex", SWITCH): "print byte strings as hex encoded strings",
     Flag("debug", SWITCH): "print the effective global flags to stderr",

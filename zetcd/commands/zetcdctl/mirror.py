@@ -274,6 +274,8 @@ def make_mirror(cli: Cli, destination: tuple[str, ...], **flags: Unpack[MirrorFl
         )
     prefix = flags["prefix"]
     kept = b"" if flags["no_dest_prefix"] else prefix
+    # Two sites often advertise the same URLs, so following could lead either client to the wrong one.
+    cli.flags.follow_members = bool(cli.flags.follow_members)
     given = {"endpoints"} | (cli.given & {"dial_timeout", "command_timeout"})
     target = Cli(
         _flags_of_target(cli.flags, destination[0], flags), given, profile={}, is_long_running=True
