@@ -1,7 +1,7 @@
-"""`python -m tools.suites.gate`: runs the release's gate in parts, and prints a table of their results.
+"""`python -m tools.suites.gate`: runs the release's gate in two lanes, and prints a table of its parts' results.
 
-A result counts only for the files that it was run on, and running the gate again continues with the parts that have
-none. The exit code is 0 only if every part has passed, whichever parts this run was asked for.
+A result holds while the files that its part depends on are unchanged, and running the gate again continues with the
+parts that have none. The exit code is 0 only if every part has passed, whichever parts this run was asked for.
 """
 
 from __future__ import annotations
@@ -10,7 +10,7 @@ import argparse
 import fcntl
 import json
 import os
-import shlex
+import shutil
 import signal
 import subprocess
 import sys
@@ -21,29 +21,20 @@ from contextlib import suppress
 from pathlib import Path
 from typing import NamedTuple
 
-from tools.suites import guard
-from tools.suites.commands import VARIABLES
-from tools.suites.long import CGROUP_V1, DEVICES, LONG_SUITES, ROOT, Suite, make_command, output
-from tools.suites.verdicts import FAILED, NOT_RUN, PASSED, judge, left_out
+from tools.suites import inputs, lanes
+from tools.suites.attempt import Attempt
+from tools.suites.long import CGROUP_V1, DEVICES, LONG_SUITES, ROOT, Suite, output
+from tools.suites.verdicts import FAILED, NOT_RUN, PASSED
 
-_ALL = (
+PARTS = (
     *LONG_SUITES,
     Suite("fresh", 4, "DEBIAN=trixie PYTEST=tests/datadriven", (ROOT, "debootstrap", "micromamba")),
     Suite("robustness:SURROUNDINGS=slow-syncs", 2, "ROW=2", ("cc",)),
-    Suite("compare", 25, needs=(CGROUP_V1, DEVICES, "go")),
+    Suite("compare", 25, needs=(CGROUP_V1, DEVICES, "go"), is_alone=True),
 )
-#: The short parts come first, so that a mistake shows early.
-PARTS = tuple(sorted(_ALL, key=lambda part: part.minutes))
 FOLDER = Path("build/gate")
 _RESULTS = FOLDER / "results.json"
-#: A part may take this many times its estimate, plus the time for its first downloads and builds.
-_PATIENCE, _PREPARATION_MINUTES = 3, 20
-#: The caller's variables must not change a part. Without ZETCD_NO_SKIPS, a skip is told apart from a failure.
-_NOT_INHERITED = (
-    *VARIABLES,
-    *("MAKEFLAGS", "MAKELEVEL", "PYTEST_ADDOPTS", "ZETCD_NO_SKIPS"),
-    *("ZETCD_EXTENSION", "ZETCD_RIG_IMAGE", "ZETCD_TEST_ETCD", "ZETCD_TEST_RELEASE", "ZETCD_WHEEL"),
-)
+_PROGRESS_SECONDS = 60
 _PENDING = "not run yet"
 
 
@@ -82,66 +73,91 @@ class Gate:
         self.accepted = {tree_of(each) for each in accepted}
         saved = json.loads(_RESULTS.read_text()) if _RESULTS.exists() else []
         self.results = [Result(**each) for each in saved]
+        self._changes: dict[str, list[str]] = {}
+
+    def _changed_input(self, result: Result) -> str:
+        """Return a file that the result depends on and that has changed since, or "" if there is none."""
+        if result.tree not in self._changes:
+            command = ("git", "diff", "--name-only", "--no-renames", "-z", result.tree, self.tree)
+            done = subprocess.run(command, capture_output=True, text=True, check=False)
+            # Git forgets the files of a commit some time after it was rebased.
+            changes = ["everything"] if done.returncode else done.stdout.split("\0")[:-1]
+            self._changes[result.tree] = changes
+        suite = result.part.partition(":")[0]
+        return next((x for x in self._changes[result.tree] if inputs.affects(x, suite)), "")
+
+    def _history(self, part: Suite) -> list[Result]:
+        return [each for each in reversed(self.results) if each.part == part.name]
 
     def latest(self, part: Suite) -> Result | None:
         """Return the last result for this code, or else the last one for any code."""
-        found = [each for each in reversed(self.results) if each.part == part.name]
-        return next((each for each in found if each.tree == self.tree), found[0] if found else None)
+        found = self._history(part)
+        return next((x for x in found if not self._changed_input(x)), found[0] if found else None)
 
     def verdict(self, part: Suite) -> str:
         """Return what counts for this code. Of other code, only an accepted pass does."""
         if (result := self.latest(part)) is None:
             return _PENDING
         is_accepted = result.verdict == PASSED and result.tree in self.accepted
-        return result.verdict if result.tree == self.tree or is_accepted else _PENDING
+        return result.verdict if is_accepted or not self._changed_input(result) else _PENDING
 
     def run(self, parts: Sequence[Suite], lock: int) -> None:
         """Run parts, and save each result at once."""
-        for number, part in enumerate(parts, 1):
-            left = sum(each.minutes for each in parts[number - 1 :])
-            print(f"[{number}/{len(parts)}] {part.name}; about {left:g} min are left", flush=True)
-            reason = part.obstacle()
-            outcome = (NOT_RUN, reason) if reason else self._attempt(part, lock)
-            if (changes := uncommitted()) or tree_of("HEAD") != self.tree:
-                what = changes[0] if changes else "the commit"
-                sys.exit(f"zetcd: {what} changed while {part.name} ran, so it does not count")
-            self.results.append(result := Result(part.name, self.commit, self.tree, *outcome))
-            draft = _RESULTS.with_suffix(".new")
-            with draft.open("w") as file:
-                json.dump([each._asdict() for each in self.results], file, indent=1)
-                file.flush()
-                os.fsync(file.fileno())
-            draft.replace(_RESULTS)
-            print(f"  {result.verdict} after {result.minutes:.1f} min. {result.detail}", flush=True)
+        waiting = []
+        for part in parts:
+            if reason := part.obstacle():
+                self._record(part, NOT_RUN, reason)
+            else:
+                waiting.append(part)
+        running: dict[str, Attempt] = {}
+        try:
+            while waiting or running:
+                busy = {lane: each.part for lane, each in running.items()}
+                left = lanes.minutes([*busy.values(), *waiting])
+                print(
+                    f"{len(waiting) + len(busy)} parts are left, about {left:.0f} min", flush=True
+                )
+                for lane, part in list(lanes.starts(waiting, busy)):
+                    waiting.remove(part)
+                    name = f"{part.name.replace(':', '-')}.{self.commit}"
+                    log = FOLDER / f"{name}.{time.strftime('%m%d-%H%M%S')}.log"
+                    running[lane] = Attempt(part, log, lock)
+                ended = running.pop(_first_to_end(running))
+                ended.stop()
+                self._record(ended.part, *ended.outcome())
+        finally:
+            for each in running.values():
+                print(f"{each.part.name}: interrupted; waiting for it to clean up", flush=True)
+                each.stop()
+            for each in running.values():
+                each.process.wait()
 
-    def _attempt(self, part: Suite, lock: int) -> tuple[str, str, float, str, Sequence[str]]:
-        command = [*make_command(part.name), *shlex.split(part.size)]
-        stamp = time.strftime("%m%d-%H%M%S")
-        log = FOLDER / f"{part.name.replace(':', '-')}.{self.commit}.{stamp}.log"
-        limit = part.minutes * _PATIENCE + _PREPARATION_MINUTES
-        print(f"  {shlex.join(command)} >{log}", flush=True)
-        began = time.monotonic()
-        code = _run_guarded(command, limit, log, lock)
-        minutes = (time.monotonic() - began) / 60
-        if code == guard.STOPPED:
-            return FAILED, f"it was stopped; its limit is {limit:g} min", minutes, str(log), ()
-        text = log.read_text(errors="replace")
-        return *judge(code, text), minutes, str(log), left_out(text)
+    def _record(self, part: Suite, *outcome: object) -> None:
+        if (changes := uncommitted()) or tree_of("HEAD") != self.tree:
+            what = changes[0] if changes else "the commit"
+            sys.exit(f"zetcd: {what} changed while {part.name} ran, so it does not count")
+        self.results.append(result := Result(part.name, self.commit, self.tree, *outcome))
+        draft = _RESULTS.with_suffix(".new")
+        with draft.open("w") as file:
+            json.dump([each._asdict() for each in self.results], file, indent=1)
+            file.flush()
+            os.fsync(file.fileno())
+        draft.replace(_RESULTS)
+        summary = f"{result.verdict} after {result.minutes:.1f} min. {result.detail}"
+        print(f"{part.name}: {summary}", flush=True)
 
     def _row(self, part: Suite) -> tuple[str, ...]:
         verdict, result = self.verdict(part), self.latest(part)
         if result is None:
             return part.name, verdict, "", "", ""
-        notes = [result.detail[:200]]
+        notes, changed = [result.detail[:200]], self._changed_input(result)
         if verdict == _PENDING:
-            notes = [f"on that code: {result.verdict}"]
-        elif result.tree != self.tree:
-            notes.append("accepted from other code")
+            notes = [f"{result.verdict} before {changed} changed"]
+        elif changed:
+            notes.append(f"accepted, although {changed} changed")
         if verdict != PASSED:
             notes.append(result.log)
-        elif (part.name, result.tree, FAILED) in {
-            (x.part, x.tree, x.verdict) for x in self.results
-        }:
+        elif any(x.verdict == FAILED and not self._changed_input(x) for x in self._history(part)):
             notes.append("FAILED before on the same code")
         details = "; ".join(filter(None, notes))
         return part.name, verdict, result.commit, f"{result.minutes:.1f}", details
@@ -163,33 +179,16 @@ class Gate:
         return has_passed
 
 
-def _run_guarded(command: list[str], minutes: float, log: Path, lock: int) -> int:
-    """Run a command and show its progress. The guard shares the lock, so no gate starts until it has cleaned up."""
-    variables = {name: value for name, value in os.environ.items() if name not in _NOT_INHERITED}
-    with log.open("w") as file:
-        process = subprocess.Popen(
-            [sys.executable, "-m", guard.__name__, str(minutes * 60), *command],
-            # `judge` reads the messages of make and pytest.
-            env=variables | {"PYTHONUNBUFFERED": "1", "LANGUAGE": "en", "PY_COLORS": "0"},
-            stdin=subprocess.PIPE,
-            stdout=file,
-            stderr=file,
-            start_new_session=True,
-            pass_fds=(lock,),
-        )
-    passed_minutes = 0
-    try:
-        while True:
-            with suppress(subprocess.TimeoutExpired):
-                return process.wait(60)
-            passed_minutes += 1
-            last = log.read_text(errors="replace").rstrip().rpartition("\n")[2]
-            print(f"  {passed_minutes:3} min  {last[:100]}", flush=True)
-    finally:
-        process.stdin.close()
-        if process.poll() is None:
-            print("  interrupted; waiting for the part to clean up", flush=True)
-            process.wait()
+def _first_to_end(running: dict[str, Attempt]) -> str:
+    """Show the parts' progress until one ends, and return its lane."""
+    while True:
+        report_at = time.monotonic() + _PROGRESS_SECONDS
+        while time.monotonic() < report_at:
+            for lane, each in running.items():
+                with suppress(subprocess.TimeoutExpired):
+                    each.process.wait(0.1)
+                    return lane
+        print(*(each.progress() for each in running.values()), sep="\n", flush=True)
 
 
 def main(words: Sequence[str] | None = None, parts: Sequence[Suite] = PARTS) -> int:
@@ -206,6 +205,8 @@ def main(words: Sequence[str] | None = None, parts: Sequence[Suite] = PARTS) -> 
         return 0 if Gate(parts, arguments.accept).report() else 1
     if changes := uncommitted():
         sys.exit(f"zetcd: a result holds for a commit, so first commit {', '.join(changes[:5])}")
+    if os.geteuid() or not shutil.which("slirp4netns"):
+        sys.exit("zetcd: the lanes need root and slirp4netns; run .ci/install long, then make gate")
     FOLDER.mkdir(parents=True, exist_ok=True)
     with (FOLDER / "lock").open("w") as lock:
         try:

@@ -1,4 +1,4 @@
-"""`python -m tools.suites.guard SECONDS COMMAND...`: runs a command, and leaves none of its processes behind.
+"""`python -m tools.suites.guard SECONDS NETWORK COMMAND...`: runs a command, and leaves none of its processes behind.
 
 The command is stopped when its time is up, or when the guard's standard input closes. The gate holds the other end of
 that pipe and starts the guard in a session of its own, so a part is cleaned up even if the gate is killed.
@@ -20,6 +20,7 @@ import psutil
 
 #: The exit code of a command that had to be stopped. make itself never uses it.
 STOPPED = 124
+HOST_NETWORK, OWN_NETWORK = "host", "own"
 _PR_SET_CHILD_SUBREAPER = 36
 #: After Ctrl-C, a suite has this long to remove its clusters, mounts and cgroups.
 _TEARDOWN_SECONDS = 90
@@ -58,9 +59,28 @@ def _wait(pid: int, seconds: float) -> int:
     return STOPPED
 
 
+def _enter_own_network() -> subprocess.Popen[bytes]:
+    """Move into a new network namespace, and return the process through which it reaches the package registries."""
+    host = os.open("/proc/self/ns/net", os.O_RDONLY)
+    os.unshare(os.CLONE_NEWNET)
+    ready, signalled = os.pipe()
+    options = ("--configure", "--mtu=65520", "--disable-host-loopback", f"--ready-fd={signalled}")
+    uplink = subprocess.Popen(
+        ["nsenter", f"--net=/dev/fd/{host}", "slirp4netns", *options, str(os.getpid()), "uplink"],
+        stdin=subprocess.DEVNULL,
+        stdout=subprocess.DEVNULL,
+        pass_fds=(host, signalled),
+    )
+    os.close(signalled)
+    if not os.read(ready, 1):
+        sys.exit("zetcd: slirp4netns could not connect the network namespace")
+    return uplink
+
+
 def main() -> int:
     """Run the command line."""
-    seconds, *command = sys.argv[1:]
+    seconds, network, *command = sys.argv[1:]
+    uplink = _enter_own_network() if network == OWN_NETWORK else None
     # Adopt the orphans, so that a process which has left its session still counts as a descendant.
     ctypes.CDLL(None).prctl(_PR_SET_CHILD_SUBREAPER, 1, 0, 0, 0)
     # A background job ignores SIGINT, and the command would inherit that.
@@ -76,6 +96,8 @@ def main() -> int:
     # From here on, the kernel collects the processes that end.
     signal.signal(signal.SIGCHLD, signal.SIG_IGN)
     _end(lambda: _descendants(part.pid), _TEARDOWN_SECONDS if code == STOPPED else _ORPHAN_SECONDS)
+    if uplink:
+        uplink.kill()
     _end(_descendants, _ORPHAN_SECONDS)
     return code
 

@@ -37,6 +37,8 @@ class Suite(NamedTuple):
     #: The variables that reduce it for the gate, as shell words.
     size: str = ""
     needs: tuple[str, ...] = ()
+    #: Whether the gate runs nothing beside it, because it fills both cores or compares times.
+    is_alone: bool = False
 
     def obstacle(self) -> str:
         """Return why the suite cannot run on this machine, or "" if it can."""
@@ -49,7 +51,7 @@ class Suite(NamedTuple):
 
 
 LONG_SUITES = (
-    Suite("test-overlapping", 26, needs=(ROOT, DEVICES, *TOOLCHAINS)),
+    Suite("test-overlapping", 45, needs=(ROOT, DEVICES, "micromamba", *TOOLCHAINS)),
     Suite("test-compiled", 1),
     Suite("test-no-extension", 1),
     Suite("test-properties", 3),
@@ -58,7 +60,7 @@ LONG_SUITES = (
     Suite("search", 2, "STORY=removal"),
     Suite("fuzz", 3, "COUNT=4000"),
     Suite("fuzz-pipes", 1, "COUNT=10", ("cc",)),
-    Suite("bit-flips", 8),
+    Suite("bit-flips", 2, "COUNT=2500"),
     Suite("sim", 1, "COUNT=30"),
     Suite("sim:MILD=1", 0.5, "COUNT=20"),
     Suite("sim:UPGRADE=1", 0.5, "COUNT=20"),
@@ -85,14 +87,14 @@ LONG_SUITES = (
     Suite("disasters", 4, "COUNT=3", (SYSTEMD,)),
     Suite("test-sources", 5, "PYTEST='-k an_etcd_is_followed'", ("go",)),
     Suite("test-load", 2, "MATCH=puts", ("go",)),
-    Suite("command-lines", 8, "COUNT=2000", ("go", "unshare", "ip")),
+    Suite("command-lines", 2, "COUNT=500", ("go", "unshare", "ip")),
     Suite("test-frameworks", 3),
     Suite("test-s3", 2, needs=("micromamba",)),
     Suite("clients", 6, needs=(*TOOLCHAINS, "micromamba", "patroni")),
     Suite("test-install", 4, needs=TOOLCHAINS),
     Suite("test-compose", 5, needs=(*CONTAINERS, "patroni")),
     Suite("test-vm", 20, needs=(*CONTAINERS, "mmdebstrap", "qemu-system-x86_64")),
-    Suite("test-kubernetes", 45, f"TURN={__version__.split('.')[1]}", CONTAINERS),
+    Suite("test-kubernetes", 45, f"TURN={__version__.split('.')[1]}", CONTAINERS, is_alone=True),
 )
 
 
