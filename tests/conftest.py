@@ -13,8 +13,8 @@ from xdist.remote import Producer  # type: ignore[import-untyped]
 from xdist.scheduler import LoadScopeScheduling  # type: ignore[import-untyped]
 
 from tests import crashes, skips, tiers
+from tests.ci_list import IN_CI
 from tests.durations import FileDurations
-from tests.overlapping import OVERLAPPING
 from zetcd.runtime.lmdb.memory_directory import remove_orphans
 
 # The helper modules of these suites contain assertions, which should also show their values when they fail.
@@ -96,7 +96,7 @@ def pytest_collection_modifyitems(config: pytest.Config, items: list[pytest.Item
             item.add_marker("slow")
         if tiers.needs_sources(item.nodeid) and not item.get_closest_marker("integration"):
             item.add_marker("interpreted")
-        if item.nodeid.startswith(tuple(OVERLAPPING)):
+        if item.get_closest_marker("slow") and not f"{item.nodeid}[".startswith(IN_CI):
             item.add_marker("overlapping")
         if item.get_closest_marker("integration") and not item.get_closest_marker("timeout"):
             item.add_marker(pytest.mark.timeout(_INTEGRATION_SECONDS))

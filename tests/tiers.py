@@ -2,7 +2,7 @@
 
 `make test` runs every test that is not marked ``slow``. In the `QUICK_SUITES`, a test that takes more than about half
 a second carries that mark itself. In the other suites, every test gets it, except for the `STORIES`.
-`make test-rest` runs the slow tests, unless overlapping.py lists them, and repeats the stories on the wheel.
+`make test-rest` runs the slow tests that ci_list.py names, and repeats the stories on the wheel.
 """
 
 from __future__ import annotations

@@ -10,7 +10,7 @@ from pathlib import Path
 import pytest
 
 from tests import ports, tiers
-from tests.overlapping import OVERLAPPING
+from tests.ci_list import FEATURES
 
 ROOT = Path(__file__).parents[2]
 
@@ -24,12 +24,13 @@ def test_the_story_of_a_feature_exists_and_is_in_make_test(feature):
     assert not any(tiers.has_only_slow_tests(str(each)) for each in (file, Path(file).parent))
 
 
-@pytest.mark.parametrize(("left_out", "cover"), OVERLAPPING.items())
-def test_what_covers_an_overlapping_test_exists_and_stays_in_ci(left_out, cover):
-    assert not cover.startswith(tuple(OVERLAPPING))
-    for each in (left_out, cover):
-        file, _, name = each.partition("[")[0].partition("::")
-        assert f"def {name}" in (ROOT / file).read_text()
+@pytest.mark.parametrize("feature", FEATURES)
+def test_the_tests_that_ci_runs_for_a_feature_exist(feature):
+    assert FEATURES[feature]
+    for each in FEATURES[feature]:
+        path, _, name = each.partition("[")[0].partition("::")
+        assert (ROOT / path).exists(), each
+        assert not name or f"def {name}" in (ROOT / path).read_text(), each
 
 
 @pytest.mark.slow

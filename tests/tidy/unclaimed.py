@@ -1,5 +1,6 @@
 """`python -m tests.tidy.unclaimed`: prints the tests that neither CI nor the gate runs, and fails if there are any.
 
+It also fails if an entry of CI's list matches no test.
 It collects all tests once, and then lets pytest's own hooks select among them for each command.
 """
 
@@ -14,6 +15,7 @@ from unittest.mock import patch
 
 import pytest
 
+from tests.ci_list import IN_CI
 from tests.tiers import TURNS
 from tools.suites import commands, gate
 
@@ -42,12 +44,16 @@ class _Claims:
     """A plugin that finds the tests that no run selects."""
 
     unclaimed = ("nothing was collected",)
+    stale = ()
 
     @pytest.hookimpl(wrapper=True)
     def pytest_collection_modifyitems(self, session, config, items):
         config.pluginmanager.unregister(self)
         parts = [[*x.name.split(":", 1), *shlex.split(x.size)] for x in gate.PARTS]
         left = list(items)
+        self.stale = [
+            x for x in IN_CI if not any(f"{each.nodeid}[".startswith(x) for each in items)
+        ]
         for options, paths in (x for words in (*zip(_CI), *parts) for x in _runs_of_pytest(*words)):
             config.option.markexpr, config.option.keyword = options.m, options.k
             claimed = set()
@@ -67,4 +73,5 @@ if __name__ == "__main__":
     claims = _Claims()
     code = pytest.main(["--collect-only", "-qq"], plugins=[claims])
     print("Neither CI nor the gate runs:", *claims.unclaimed or ["none"], sep="\n  ")
-    sys.exit(bool(claims.unclaimed) or code != pytest.ExitCode.NO_TESTS_COLLECTED)
+    print("CI's list names no test with:", *claims.stale or ["none"], sep="\n  ")
+    sys.exit(bool(claims.unclaimed or claims.stale) or code != pytest.ExitCode.NO_TESTS_COLLECTED)

@@ -30,7 +30,7 @@ SECTIONS = {
         ),
         "test-overlapping": Entry(
             "DEV BUILD",
-            "run the long tests that CI skips because they overlap with other tests (part of `make test-long`)",
+            "run the slow tests that tests/ci_list.py leaves out of CI (part of `make test-long`)",
         ),
         "test-compiled": Entry(
             "DEV WHEEL",

@@ -34,6 +34,10 @@ PYTHON = shlex.quote(sys.executable)
 COMPILED = 'PYTHONSAFEPATH=1 PYTHONPATH="$PWD/build/release:$PWD"'
 APISERVER = '"${APISERVER:-$PWD/build/apiserver/bin/kube-apiserver}"'
 NEED_APISERVER = f"[ -x {APISERVER} ] || tools/conda.sh apiserver"
+NEED_HELM = (
+    'export PATH="$PATH:$PWD/build/helm/bin"',
+    "type helm shellcheck lua actionlint >/dev/null 2>&1 || tools/conda.sh helm",
+)
 WEED = '"${WEED:-$PWD/build/seaweedfs/bin/weed}"'
 
 
@@ -128,8 +132,9 @@ def _tiers() -> dict[str, str | list[str]]:
             pytest(workers(), '-m "slow and not overlapping and interpreted"', python=PYTHON)
         ),
         "test-overlapping": shares(
+            *NEED_HELM,
             pytest(workers(), '-m "overlapping and not interpreted"'),
-            pytest(workers(), '-m "overlapping and interpreted"', python=PYTHON),
+            pytest(workers(), '-m "overlapping and (interpreted or charts)"', python=PYTHON),
         ),
         "test-compiled": pytest(
             workers(), f'-o pythonpath= -m "{units}"', *COMPILED_UNITS, python=compiled
@@ -260,10 +265,9 @@ def _clients_and_platforms() -> dict[str, str | list[str]]:
         "test-console": pytest("tests/console"),
         "console-pictures": model("tests.console.pictures"),
         "charts": [
-            'export PATH="$PATH:$PWD/build/helm/bin"',
-            "type helm shellcheck lua actionlint >/dev/null 2>&1 || tools/conda.sh helm",
+            *NEED_HELM,
             "actionlint .github/workflows/*.yml",
-            pytest(workers(), "-m charts tests/charts", python=PYTHON),
+            pytest(workers(), '-m "charts and not overlapping" tests/charts', python=PYTHON),
         ],
         "test-compose": pytest("-v -m compose tests/compose", python=PYTHON),
         "test-vm": pytest("-v -m vm tests/vm", match("-k"), python=PYTHON),
