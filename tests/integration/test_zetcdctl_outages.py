@@ -2,13 +2,17 @@
 
 from __future__ import annotations
 
+from contextlib import ExitStack
+
 import pytest
 
 from tests.integration.zetcdctl import Control
 from tests.waiting import wait_until
+from tests.wording import mentions
 from zetcd import testing
 from zetcd.client import Client, LeaseSession
 from zetcd.commands.zetcdctl.main import run
+from zetcd.errors import NoLeader
 
 pytestmark = pytest.mark.integration
 
@@ -66,6 +70,26 @@ def test_a_lease_that_cannot_be_renewed_is_not_called_expired(cluster):
                     pass
                 assert ("may have expired" in line, keeper.wait()) == (True, 1)
             cluster.restart(member)
+
+
+def test_a_watch_without_a_quorum_warns_and_resumes_over_both_protocols(cluster):
+    survivor, *others = cluster.members
+    controls = [Control([each]) for each in (survivor.endpoint, survivor.http_endpoint)]
+    with Client(survivor.endpoint, timeout=60) as client, ExitStack() as stack:
+        first = client.put("watched", "before").header.revision
+        arguments = ("watch", "watched", f"--rev={first}", "--command-timeout=3s")
+        watches = [stack.enter_context(each.started(*arguments)) for each in controls]
+        assert [each.lines(3) for each in watches] == [["PUT", "watched", "before"]] * 2
+        for each in others:
+            cluster.kill(each)
+        for each in watches:
+            assert mentions(each.lines(1)[0], "Warning", NoLeader.text, "--rev")
+        for each in [stack.enter_context(each.started(*arguments)) for each in controls]:
+            assert (mentions(each.lines(1)[0], "Error", NoLeader.text), each.wait()) == (True, 1)
+        for each in others:
+            cluster.restart(each)
+        client.put("watched", "after")
+        assert [each.lines(3) for each in watches] == [["PUT", "watched", "after"]] * 2
 
 
 def test_no_command_reports_success_without_a_quorum(cluster, capfd):

@@ -15,8 +15,10 @@ from select import select
 from typing import Final, TypedDict, Unpack, cast
 
 import click
+from msgspec.structs import replace
 
 from zetcd.client import Watch, WatchCompacted
+from zetcd.client.call import at_deadline
 from zetcd.commands.zetcdctl.cli import (
     Cli,
     command,
@@ -27,14 +29,17 @@ from zetcd.commands.zetcdctl.cli import (
     trailing_args,
 )
 from zetcd.commands.zetcdctl.exits import CtlError, Exit, bad_arguments, warn
-from zetcd.commands.zetcdctl.keys import key_range
+from zetcd.commands.zetcdctl.key_text import key_range
 from zetcd.commands.zetcdctl.txn_syntax import invalid, split_line
 from zetcd.common.go_text import quote, text_bytes
+from zetcd.errors import DeadlineExceeded, NoLeader, ZetcdError
 from zetcd.messages.kv import EventType
 from zetcd.messages.watch import WatchCreateRequest, WatchResponse
 
 #: How long to block on a single watch before polling stdin and the other watches.
 _POLL_SECONDS: Final = 0.05
+#: How long to wait before asking a member without a leader again.
+_REOPEN_SECONDS: Final = 0.25
 _USAGE: Final = "watch command requires a key, either as an argument or in ETCDCTL_WATCH_KEY"
 
 
@@ -51,7 +56,7 @@ class WatchFlags(TypedDict):
 
 @dataclass(slots=True)
 class Outage:
-    """A period during which a watch is disconnected."""
+    """A period during which a watch is disconnected, or its member has no leader."""
 
     began_at: float
     is_reported: bool = False
@@ -62,7 +67,7 @@ class ActiveWatch:
     """An open watch and an optional program to run for each event."""
 
     watch: Watch
-    key: bytes
+    request: WatchCreateRequest
     program: list[str] = field(default_factory=list)
     outage: Outage | None = None
 
@@ -109,8 +114,7 @@ def watch(cli: Cli, **flags: Unpack[WatchFlags]) -> None:
         return
     # Like etcdctl, treat everything after -- as the program, even if no key was given.
     program = trailing_args()
-    request = watch_create_request(flags)
-    watching = ActiveWatch(cli.client.open_watch(request), request.key, program)
+    watching = _start(cli, watch_create_request(flags), program)
     try:
         while not watching.watch.is_closed:
             _follow(cli, watching, cli.flags.command_timeout)
@@ -118,22 +122,58 @@ def watch(cli: Cli, **flags: Unpack[WatchFlags]) -> None:
         raise _report_compacted(error) from error
 
 
-def _follow(cli: Cli, watching: ActiveWatch, timeout: float) -> None:
-    """Handle the watch's next responses, and warn once for each outage, because a removed member never comes back."""
+def _start(cli: Cli, request: WatchCreateRequest, program: list[str]) -> ActiveWatch:
+    """Open a watch that notices when its member has no leader, since it would then miss the others' changes."""
+    # Over the etcd API, the client notices that by itself, and reports it as an interruption.
+    request = replace(request, need_leader=not cli.is_web)
+    return ActiveWatch(_open(cli, request), request, program)
+
+
+def _open(cli: Cli, request: WatchCreateRequest) -> Watch:
+    """Open a watch. Wait for a leader until the command timeout."""
+    deadline = time.monotonic() + cli.flags.command_timeout
+    while True:
+        try:
+            return cli.client.open_watch(request)
+        except NoLeader as error:
+            cli.client.wait(min(_REOPEN_SECONDS, cli.flags.command_timeout))
+            if time.monotonic() >= deadline:
+                raise at_deadline(error) from None
+
+
+def _read(cli: Cli, watching: ActiveWatch, timeout: float) -> ZetcdError | None:
+    """Handle the watch's next responses, and return the reason why it waits to resume, if it does."""
     watch = watching.watch
-    while (response := watch.next(timeout)) is not None:
-        watching.outage = None
-        _handle(cli, watching, response)
-        timeout = 0
-    if (error := watch.interruption) is None:
+    try:
+        while (response := watch.next(timeout)) is not None:
+            watching.outage = None
+            _handle(cli, watching, response)
+            timeout = 0
+    except NoLeader:
+        watching.outage = watching.outage or Outage(time.monotonic())
+        try:
+            watching.watch = _open(
+                cli, replace(watching.request, start_revision=watch.next_revision)
+            )
+        except ZetcdError as error:
+            if not (error.is_at_deadline or isinstance(error, DeadlineExceeded)):
+                raise
+            return error
+    return watching.watch.interruption
+
+
+def _follow(cli: Cli, watching: ActiveWatch, timeout: float) -> None:
+    """Follow the watch for a while, and warn once for each outage, because a removed member never comes back."""
+    if (error := _read(cli, watching, timeout)) is None:
         watching.outage = None
         return
     outage = watching.outage = watching.outage or Outage(time.monotonic())
     if not outage.is_reported and time.monotonic() - outage.began_at >= cli.flags.command_timeout:
         outage.is_reported = True
         warn(
-            f"the watch on {quote(watching.key)} is still reconnecting: {error}. It resumes when a member answers. "
-            f"If members were replaced, run it again with the new --endpoints and --rev {watch.next_revision}."
+            f"the watch on {quote(watching.request.key)} is still reconnecting: {error}. It resumes when a member "
+            "with a leader answers. If members were replaced, run it again with the new --endpoints and "
+            f"--rev {watching.watch.next_revision}."
         )
 
 
@@ -242,6 +282,4 @@ def _execute_line(cli: Cli, line: str, watchings: list[ActiveWatch]) -> None:
         request = watch_create_request(cast(WatchFlags, context.params))
     except click.ClickException as error:
         raise bad_arguments(error.format_message()) from None
-    watchings.append(
-        ActiveWatch(cli.client.open_watch(request), request.key, words[position + 1 :])
-    )
+    watchings.append(_start(cli, request, words[position + 1 :]))

@@ -11,11 +11,17 @@ import click
 import pytest
 
 from tests.unit.client.dialogue import put_event, watch_created, watch_events
-from tests.unit.client.scripted_server import Received, ScriptedServer, answer_store, refuse
+from tests.unit.client.scripted_server import (
+    Received,
+    ScriptedServer,
+    answer_store,
+    refuse,
+    welcome,
+)
 from zetcd.commands.zetcdctl.exits import Exit
 from zetcd.commands.zetcdctl.main import root, run
 from zetcd.errors import NoSpace
-from zetcd.messages.client import FrameType
+from zetcd.messages.client import NEED_LEADER, FrameType
 from zetcd.messages.kv import PutRequest, TxnRequest, TxnResponse
 from zetcd.messages.watch import WatchCreateRequest, WatchResponse
 
@@ -115,8 +121,12 @@ def answer_watch(server: ScriptedServer, received: Received) -> None:
         server.send(received, FrameType.WATCH, canceled)
 
 
+def watch_server() -> ScriptedServer:
+    return ScriptedServer(answer_watch, hello=welcome(features=(NEED_LEADER,)))
+
+
 def test_watch_prints_events_and_ends_with_an_error_when_canceled() -> None:
-    with ScriptedServer(answer_watch) as server:
+    with watch_server() as server:
         done = ctl(server, "watch", "--rev=5", "--prefix", "k")
         create = server.expect(FrameType.WATCH).body
     assert isinstance(create, WatchCreateRequest)
@@ -128,14 +138,14 @@ def test_watch_prints_events_and_ends_with_an_error_when_canceled() -> None:
 
 def test_watch_runs_a_program_for_each_event() -> None:
     script = "echo $ETCD_WATCH_REVISION $ETCD_WATCH_EVENT_TYPE $ETCD_WATCH_KEY $ETCD_WATCH_VALUE"
-    with ScriptedServer(answer_watch) as server:
+    with watch_server() as server:
         done = ctl(server, "watch", "k", "--", "sh", "-c", script)
     assert done.stdout == b'PUT\nk\na b\n11 "PUT" "k" "a b"\n'
 
 
 @pytest.mark.slow
 def test_watch_takes_its_key_from_the_environment_and_lines_from_stdin() -> None:
-    with ScriptedServer(answer_watch) as server:
+    with watch_server() as server:
         ctl(server, "watch", variables={"ETCDCTL_WATCH_KEY": "x", "ETCDCTL_WATCH_RANGE_END": "y"})
         create = server.expect(FrameType.WATCH).body
         assert isinstance(create, WatchCreateRequest)
