@@ -18,7 +18,7 @@ from zetcd import testing
 from zetcd.client.requests import delete, put
 from zetcd.commands.zetcdctl.exits import Exit
 from zetcd.commands.zetcdctl.main import run
-from zetcd.commands.zetcdctl.quick_get import quick_get
+from zetcd.commands.zetcdctl.quick_path import run_quickly
 from zetcd.config.urls import parse_initial_cluster
 
 pytestmark = [pytest.mark.integration, pytest.mark.usefixtures("sigint_is_heard")]
@@ -412,12 +412,12 @@ def test_the_installed_command_answers() -> None:
 def test_the_quick_get_prints_what_the_usual_one_prints(
     cluster, monkeypatch, capfdbinary, value, flags
 ):
-    monkeypatch.setattr("zetcd.commands.zetcdctl.quick_get.TIMEOUT_SECONDS", PATIENCE_SECONDS)
+    monkeypatch.setattr("zetcd.commands.zetcdctl.quick_path.TIMEOUT_SECONDS", PATIENCE_SECONDS)
     with client_of(cluster) as client:
         client.put("quick/\u00e4".encode(), value, lease=client.lease_grant(600).id)
     for key in ("quick/\u00e4", "quick/absent"):
         arguments = ["--endpoints", ",".join(cluster.endpoints), "get", key, *flags]
-        assert quick_get(arguments, {}) == 0
+        assert run_quickly(arguments, {}) == 0
         quick = capfdbinary.readouterr()
         assert run(arguments) == 0
         assert quick == capfdbinary.readouterr()
@@ -440,7 +440,7 @@ def test_the_quick_get_leaves_everything_else_to_the_usual_client(cluster, capfd
         # The member rejects this request.
         (["get", "k" * 2_000_000], there),
     ):
-        assert quick_get(arguments, environment) is None
+        assert run_quickly(arguments, environment) is None
     assert capfdbinary.readouterr() == (b"", b"")
 
 

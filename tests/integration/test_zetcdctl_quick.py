@@ -16,8 +16,8 @@ from tests.ports import free_ports
 from zetcd import __version__
 from zetcd.api.http2 import frames
 from zetcd.api.http2.hpack import pack_field, pack_status
-from zetcd.client import Client
-from zetcd.commands.zetcdctl import quick_get
+from zetcd.client import Client, put
+from zetcd.commands.zetcdctl import quick_path
 from zetcd.commands.zetcdctl.cli import Cli
 from zetcd.commands.zetcdctl.main import run
 from zetcd.commands.zetcdctl.member_profile import member_profile
@@ -30,11 +30,12 @@ pytestmark = pytest.mark.integration
 _PROGRAM = f"""
 import os, sys
 earlier = set(sys.modules)
-from zetcd.commands.zetcdctl import quick_get
-quick_get.GRPC_SECONDS = {PATIENCE_SECONDS}
+from zetcd.commands.zetcdctl import quick_path
+quick_path.GRPC_SECONDS = quick_path.TIMEOUT_SECONDS = {PATIENCE_SECONDS}
 del sys.argv[0]
-code = quick_get.quick_get(sys.argv[1:], os.environ)
-assert not {{"click", "typing", "zetcd.errors"}} & (set(sys.modules) - earlier)
+code = quick_path.run_quickly(sys.argv[1:], os.environ)
+slow = {{"click", "zetcd.errors"}} | ({{"typing"}} if "--lease" not in sys.argv else set())
+assert not slow & (set(sys.modules) - earlier)
 sys.exit({{None: 99}}.get(code, code))
 """
 _FALLBACK = (99, b"", b"")
@@ -123,6 +124,33 @@ def test_both_paths_print_the_same(paths, names, line):
 
 
 @pytest.mark.parametrize(
+    "line",
+    [
+        "zetcdctl --endpoints {http} put w/1 \u00e4",
+        "zetcdctl --endpoints {http} put w/1 --lease {lease} -- -1",
+        # This value exceeds the member's window.
+        f"etcdctl --endpoints {{https}} {_TLS} put w/{'k' * 20_000} {'v' * 131_000}",
+        "zetcdctl --endpoints {http} del w/1",
+        "zetcdctl --endpoints {http} del w/absent",
+        "zetcdctl --endpoints {http} del w/1 w/3",
+        "zetcdctl --endpoints {http} del --from-key w/2",
+        f"zetcdctl del w/1 --prefix --endpoints {{https}} {_TLS}",
+    ],
+    ids=lambda line: line[:70],
+)
+def test_both_paths_write_the_same(paths, names, line):
+    client, found = names["client"], []
+    line = line.replace("{lease}", f"{client.lease_grant(600).id:x}")
+    for path in paths:
+        client.delete("w", range_end=b"\0")
+        client.txn().then(*(put(f"w/{each}", "old") for each in range(120))).commit()
+        outcome = path(line)
+        found.append((outcome, [(x.key, x.value, x.lease) for x in client.get_prefix("w/").kvs]))
+    assert found[0] == found[1]
+    assert found[0][0][0] == 0
+
+
+@pytest.mark.parametrize(
     "flags",
     [
         "--cacert {other}",
@@ -143,7 +171,13 @@ def test_neither_path_accepts_a_bad_certificate(paths, flags):
 @pytest.mark.parametrize(
     "line",
     [
-        "zetcdctl --endpoints {http} del long",
+        "zetcdctl --endpoints {http} del long --prev-kv",
+        "zetcdctl --endpoints {http} del long m --prefix",
+        "zetcdctl --endpoints {http} put long",
+        "zetcdctl --endpoints {http} put long v --lease x --lease 0",
+        "zetcdctl --endpoints {http} put long v -w json",
+        "ETCDCTL_USER=ann:secret zetcdctl --endpoints {http} put long v",
+        f"zetcdctl --endpoints {{https}} {_TLS} --cacert {{other}} put long v",
         f"zetcdctl --endpoints {{https}} {_TLS} --key= get long",
         "zetcdctl --endpoints {http} endpoint health --cluster",
         "zetcdctl --endpoints {http} get long --command-timeout 0s",
@@ -222,7 +256,7 @@ _OK = _headers(pack_field(b"grpc-status", b"0"))
     ids=["ok", "error", "no status", "cut", "no message", "two messages", "503", "HTTP/1"],
 )
 def test_only_one_message_with_status_zero_is_a_success(monkeypatch, answer, code):
-    monkeypatch.setattr(quick_get, "GRPC_SECONDS", PATIENCE_SECONDS)
+    monkeypatch.setattr(quick_path, "GRPC_SECONDS", PATIENCE_SECONDS)
     received = []
 
     def serve():
@@ -235,7 +269,7 @@ def test_only_one_message_with_status_zero_is_a_success(monkeypatch, answer, cod
         thread = threading.Thread(target=serve, daemon=True)
         thread.start()
         environment = {"ETCDCTL_ENDPOINTS": f"http://127.0.0.1:{server.getsockname()[1]}"}
-        assert quick_get.quick_get(["get", "a"], environment) == code
+        assert quick_path.run_quickly(["get", "a"], environment) == code
         thread.join(PATIENCE_SECONDS)
     assert pack_field(b"user-agent", f"zetcdctl/{__version__}".encode()) in received[0]
 
@@ -243,14 +277,14 @@ def test_only_one_message_with_status_zero_is_a_success(monkeypatch, answer, cod
 def test_a_silent_member_is_left_to_the_regular_client():
     with socket.create_server(("127.0.0.1", 0)) as server:
         environment = {"ETCDCTL_ENDPOINTS": f"http://127.0.0.1:{server.getsockname()[1]}"}
-        assert quick_get.quick_get(["get", "a"], environment) is None
+        assert quick_path.run_quickly(["get", "a"], environment) is None
 
 
 @pytest.mark.parametrize(
     ("command", "flags", "libraries"),
     [
         ("member list", "--endpoints {native}", {"zmq"}),
-        ("put a b", "--endpoints {http}", set()),
+        ("put a b --prev-kv", "--endpoints {http}", set()),
         ("lease grant 60", "--endpoints {https} " + _TLS, {"ssl"}),
     ],
 )
@@ -264,3 +298,17 @@ def test_the_regular_client_imports_only_what_a_command_uses(names, command, fla
     loaded = subprocess.check_output([sys.executable, "-c", program, *arguments], text=True).split()
     slow = {"logging", "ssl", "zetcd.health", "zetcd.messages.raft", "zmq"}
     assert slow.intersection(loaded) == libraries
+
+
+@pytest.mark.parametrize("flags", ["--endpoints {http}", "--endpoints {https} " + _TLS])
+def test_a_write_loads_only_two_small_modules_more_than_a_read(names, flags):
+    """Imports take most of a command's time, so this keeps a write about as fast as a read."""
+
+    def loaded(command):
+        program = _PROGRAM.replace("sys.exit(", "print(*sys.modules); sys.exit(")
+        arguments = f"zetcdctl {command} {flags}".format(**names).split()
+        output = subprocess.check_output([sys.executable, "-c", program, *arguments], text=True)
+        return set(output.splitlines()[-1].split())
+
+    more = (loaded("put a b") | loaded("del a --prefix")) - loaded("get a")
+    assert more == {"zetcd.commands.zetcdctl.key_text", "zetcd.common.prefixes"}

@@ -4,8 +4,8 @@ It supports etcdctl's commands, flags, environment variables and output formats.
 
 How it works
     `main` is the entry point. `command_line` imports only the module for the requested command, which reads its
-    flags and the `global_flags` with `zetcd.commands.flag_parser`. `quick_get` is a fast path that skips most
-    imports when reading a single key or checking health. Each command module contains a group of related commands,
+    flags and the `global_flags` with `zetcd.commands.flag_parser`. `quick_path` skips most imports for the
+    everyday reads and writes of keys, and for health checks. Each command module contains a group of related commands,
     which get their client and printer from `cli.Cli`. A printer (`simple`, `fields`, `json_output` or `table`) renders
     a response as bytes.
     Keys and values are printed as is in the simple format, as quoted Go strings in the fields format, and as base64 in

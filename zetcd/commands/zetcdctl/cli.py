@@ -34,7 +34,12 @@ from zetcd.commands.zetcdctl.etcd_defaults import (
     plain_endpoint,
 )
 from zetcd.commands.zetcdctl.exits import CtlError, bad_arguments, warn
-from zetcd.commands.zetcdctl.global_flags import GLOBAL_FLAGS, from_variables, variable_of
+from zetcd.commands.zetcdctl.global_flags import (
+    COMMAND_SECONDS,
+    GLOBAL_FLAGS,
+    from_variables,
+    variable_of,
+)
 from zetcd.commands.zetcdctl.member_profile import is_named_etcdctl, member_profile
 from zetcd.commands.zetcdctl.password import prompt
 from zetcd.commands.zetcdctl.printer import Origin, Printable, renderer_of, unsupported
@@ -44,6 +49,7 @@ from zetcd.common.go_text import parse_int, quote, text_bytes
 from zetcd.common.units import seconds_in
 from zetcd.errors import NotConnected, PermissionDenied
 lazy from zetcd.commands.zetcdctl.own_machine import is_local
+lazy from zetcd.commands.zetcdctl.quick_grpc import SentWrite
 
 #: The context key that stores the arguments after ``--``, for commands that run another program.
 _TRAILING_ARGS: Final = "zetcd.rest"
@@ -111,7 +117,7 @@ class Flags:
     hex: bool = False
     debug: bool = False
     dial_timeout: float = 2.0
-    command_timeout: float = 5.0
+    command_timeout: float = COMMAND_SECONDS
     keepalive_time: float = 2.0
     keepalive_timeout: float = 6.0
     max_request_bytes: int = 0
@@ -179,6 +185,8 @@ class Cli:
     _scheme: str | None = None
     #: The part of the command timeout that was used before the dialling, such as for probes.
     spent_seconds: float = 0.0
+    #: The command's write, if the fast path has already sent it.
+    sent_write: SentWrite | None = None
     #: Whether `client` may follow the membership.
     is_long_running: bool = False
 

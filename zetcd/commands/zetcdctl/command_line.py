@@ -14,6 +14,7 @@ from zetcd.commands.zetcdctl.cli import Cli, global_options
 from zetcd.commands.zetcdctl.exits import CtlError, Exit
 from zetcd.commands.zetcdctl.groups import CtlGroup
 from zetcd.errors import AuthFailed, NotConnected, ZetcdError
+lazy from zetcd.commands.zetcdctl.quick_grpc import SentWrite
 
 #: Maps each command name to the module and attribute that implement it. Modules are imported on first use.
 _COMMANDS: Final = {
@@ -85,9 +86,11 @@ root: Final = LazyGroup(
 )
 
 
-def run(arguments: list[str], spent_seconds: float = 0.0) -> int:
-    """Run zetcdctl with the given arguments and return the exit code. ``spent_seconds`` count as dialling."""
-    cli = Cli(spent_seconds=spent_seconds)
+def run(
+    arguments: list[str], spent_seconds: float = 0.0, sent_write: SentWrite | None = None
+) -> int:
+    """Run zetcdctl with the given arguments and return the exit code. The other two come from the fast path."""
+    cli = Cli(spent_seconds=spent_seconds, sent_write=sent_write)
     try:
         result = root.main(arguments, prog_name="zetcdctl", standalone_mode=False, obj=cli)
     except CtlError as error:

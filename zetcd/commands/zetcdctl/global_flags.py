@@ -10,6 +10,8 @@ lazy from collections.abc import Container, Mapping
 
 from zetcd.commands.flag_parser import DURATION, INTEGER, LIST, REFUSED, SWITCH, CommandLine, Flag
 
+#: The default of ``--command-timeout``.
+COMMAND_SECONDS = 5.0
 #: The help text of each global flag.
 GLOBAL_FLAGS = {
     Flag("endpoints", LIST): "comma-separated list of endpoints; use tcp://host:2382 for the native protocol, and "

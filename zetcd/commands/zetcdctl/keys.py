@@ -6,7 +6,6 @@ from typing import Final, TypedDict, Unpack
 
 import click
 
-from zetcd.client import FROM_KEY, prefix_end
 from zetcd.commands.zetcdctl.cli import (
     Cli,
     CtlCommand,
@@ -19,6 +18,7 @@ from zetcd.commands.zetcdctl.cli import (
     seconds,
 )
 from zetcd.commands.zetcdctl.exits import bad_arguments
+from zetcd.commands.zetcdctl.key_text import key_range
 from zetcd.commands.zetcdctl.simple import render_values
 from zetcd.common.go_text import parse_int
 from zetcd.messages.kv import (
@@ -34,6 +34,7 @@ from zetcd.messages.kv import (
     SortOrder,
     SortTarget,
 )
+lazy from zetcd.commands.zetcdctl.sent_write import finish_write
 
 _ORDERS: Final = {"": SortOrder.NONE, "ASCEND": SortOrder.ASCEND, "DESCEND": SortOrder.DESCEND}
 _TARGETS: Final = {
@@ -44,6 +45,14 @@ _TARGETS: Final = {
     "VALUE": SortTarget.VALUE,
     "VERSION": SortTarget.VERSION,
 }
+
+
+def _write[T: PutResponse | DeleteRangeResponse](
+    cli: Cli, request: PutRequest | DeleteRangeRequest, kind: type[T]
+) -> None:
+    """Send a write, unless the fast path has done so, and print its response."""
+    sent = cli.sent_write
+    cli.show(finish_write(cli, sent, request, kind) if sent else cli.client.call(request, kind))
 
 
 # --- put --------------------------------------------------------------------------------------------
@@ -111,7 +120,7 @@ def put(cli: Cli, *, ttl: int | None, **flags: Unpack[PutFlags]) -> None:
     needs_stdin = len(flags["arguments"]) == 1 and not flags["ignore_value"]
     request = put_request(read_stdin() if needs_stdin else None, **flags)
     if ttl is None:
-        cli.show(cli.client.call(request, PutResponse))
+        _write(cli, request, PutResponse)
     else:
         is_prev, is_kept = request.prev_kv, request.ignore_value
         wanted = PutTTLRequest(request.key, request.value, ttl, is_prev, is_kept)
@@ -143,10 +152,6 @@ class GetFlags(TypedDict):
 
 def get_request(**flags: Unpack[GetFlags]) -> RangeRequest:
     """Build the range request for a ``get`` command."""
-    if flags["prefix"] and flags["from_key"]:
-        raise bad_arguments(
-            "`--prefix` and `--from-key` cannot be set at the same time, choose one"
-        )
     if flags["keys_only"] and flags["count_only"]:
         raise bad_arguments(
             "`--keys-only` and `--count-only` cannot be set at the same time, choose one"
@@ -180,26 +185,6 @@ def get_request(**flags: Unpack[GetFlags]) -> RangeRequest:
         min_create_revision=flags["min_create_rev"],
         max_create_revision=flags["max_create_rev"],
     )
-
-
-def key_range(
-    arguments: tuple[bytes, ...], usage: str, *, is_prefix: bool, is_from_key: bool
-) -> tuple[bytes, bytes]:
-    """Return the requested key and range_end. An empty key means the start of the key space."""
-    if not 1 <= len(arguments) <= 2:
-        raise bad_arguments(usage)
-    if len(arguments) == 2:
-        if is_prefix or is_from_key:
-            raise bad_arguments(
-                "too many arguments, only accept one argument when `--prefix` or `--from-key` is set"
-            )
-        return arguments
-    key = arguments[0]
-    if is_prefix:
-        return (key, prefix_end(key)) if key else (b"\0", FROM_KEY)
-    if is_from_key:
-        return key or b"\0", FROM_KEY
-    return key, b""
 
 
 @command("get", short_help="Gets the key or a range of keys")
@@ -258,10 +243,6 @@ class DeleteFlags(TypedDict):
 
 def delete_request(**flags: Unpack[DeleteFlags]) -> DeleteRangeRequest:
     """Build the delete request for a ``del`` command."""
-    if flags["prefix"] and flags["from_key"]:
-        raise bad_arguments(
-            "`--prefix` and `--from-key` cannot be set at the same time, choose one"
-        )
     key, range_end = key_range(
         flags["arguments"],
         "del command needs one argument as key and an optional argument as range_end",
@@ -287,7 +268,7 @@ def delete(cli: Cli, **flags: Unpack[DeleteFlags]) -> None:
     with KEY.
     """
     cli.check()
-    cli.show(cli.client.call(delete_request(**flags), DeleteRangeResponse))
+    _write(cli, delete_request(**flags), DeleteRangeResponse)
 
 
 # --- compaction -------------------------------------------------------------------------------------

@@ -12,7 +12,7 @@ import time
 
 from zetcd.commands.output import finish_output, prepare_streams
 from zetcd.commands.zetcdctl.exits import Exit
-from zetcd.commands.zetcdctl.quick_get import quick_get
+from zetcd.commands.zetcdctl.quick_path import run_quickly
 lazy from zetcd.commands.zetcdctl.command_line import root, run
 lazy from zetcd.commands.zetcdctl.secrecy import hide_secrets
 lazy from zetcd.common.deferred import DEFERRED
@@ -27,8 +27,11 @@ def main() -> None:
     gc.disable()
     prepare_streams()
     begun = time.monotonic()
-    code = quick_get(arguments, os.environ)
-    if code is None:
+    outcome = run_quickly(arguments, os.environ)
+    if isinstance(outcome, int):
+        gc.freeze()  # The interpreter collects garbage at exit, even if collection is disabled.
+        code = outcome
+    else:
         spent_seconds = time.monotonic() - begun
         hide_secrets(arguments)
         DEFERRED.update(("ssl", "zetcd.client.transport", "zetcd.common.client_tls", "zmq"))
@@ -37,9 +40,7 @@ def main() -> None:
         )
         gc.freeze()
         gc.enable()
-        code = run_imported(arguments, spent_seconds)
-    else:
-        gc.freeze()  # The interpreter collects garbage at exit, even if collection is disabled.
+        code = run_imported(arguments, spent_seconds, outcome)
     sys.exit(finish_output(code, Exit.IO))
 
 

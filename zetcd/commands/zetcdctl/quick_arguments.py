@@ -1,4 +1,4 @@
-"""Recognizes the commands that `quick_get` can run.
+"""Recognizes the commands that `quick_path` can run.
 
 It must choose the same endpoints, protocol and certificates as `cli.Cli`. It gives up wherever that class would probe
 a port, normalize an address or report an error.
@@ -6,43 +6,51 @@ a port, normalize an address or report an error.
 
 from __future__ import annotations
 
-import os
 import re
 from collections.abc import Mapping, Sequence
 lazy from typing import Final
 
-from zetcd.commands.flag_parser import DURATION, SWITCH, Flag, first_word, parse
-from zetcd.commands.zetcdctl.global_flags import GLOBAL_FLAGS, from_variables
+from zetcd.commands.flag_parser import DURATION, INTEGER, SWITCH, Flag, first_word, parse
+from zetcd.commands.zetcdctl.global_flags import COMMAND_SECONDS, GLOBAL_FLAGS, from_variables
 from zetcd.commands.zetcdctl.member_profile import is_named_etcdctl, member_profile
+lazy from zetcd.commands.zetcdctl.key_text import key_range
+lazy from zetcd.common.go_text import parse_int
 
 _TLS: Final = ("cacert", "cert", "key")
 _TIMEOUTS: Final = ("dial-timeout", "command-timeout")
 _TABLE: Final = {
     f"--{x.name}": x for x in GLOBAL_FLAGS if x.name in ("endpoints", *_TLS, *_TIMEOUTS)
 }
-_GET_TABLE: Final = _TABLE | {"--print-value-only": Flag("values", SWITCH)}
+#: The commands, each with those of its own flags that are supported.
+_COMMANDS: Final = {
+    "endpoint": (),
+    "get": (Flag("print-value-only", SWITCH),),
+    "put": (Flag("lease", INTEGER),),
+    "del": (Flag("prefix", SWITCH), Flag("from-key", SWITCH)),
+}
 _ENDPOINT: Final = r"(?:(tcp|https?)://)?([a-z0-9][a-z0-9.-]*|\[::1\]):([1-9][0-9]{0,4})"
 
 
 class QuickCommand:
-    """A ``get KEY`` or ``endpoint health`` command. The constructor raises ValueError for any other command."""
+    """A command in its everyday form. The constructor raises ValueError or `CtlError` for any other."""
 
     def __init__(self, arguments: Sequence[str], environment: Mapping[str, str]) -> None:
         at = first_word(arguments, _TABLE)
-        is_get = "--" not in arguments[:at] and "get" in arguments[at : at + 1]
-        line = parse(arguments, _GET_TABLE if is_get else _TABLE)
-        name, key = line.arguments
-        self.is_health = (name, key) == ("endpoint", "health")
-        self.is_value_only = bool(line.values.pop("values", False))
+        self.name = name = "".join(arguments[at : at + 1])
+        if name not in _COMMANDS or "--" in arguments[:at]:
+            raise ValueError("not a simple command")
+        line = parse(arguments, _TABLE | {f"--{x.name}": x for x in _COMMANDS[name]})
+        own = {x.name: line.values.pop(x.name) for x in _COMMANDS[name] if x.name in line.values}
         flags = from_variables(environment, line.values) | {
             x: str(y) for x, y in line.values.items()
         }
-        is_simple = self.is_health or (is_get and name == "get" and key)
-        # Even a timeout that is replaced can be an error.
-        is_repeated = any(flag.kind == DURATION for flag, _ in line.replaced)
-        if not is_simple or is_repeated or any(f"--{each}" not in _TABLE for each in flags):
+        first, *words = line.arguments
+        # Even a number that is replaced can be an error.
+        is_repeated = any(flag.kind in (DURATION, INTEGER) for flag, _ in line.replaced)
+        if first != name or is_repeated or any(f"--{each}" not in _TABLE for each in flags):
             raise ValueError("not a simple command")
-        self.key = os.fsencode(key)
+        self.is_write = name in ("put", "del")
+        self._read_request([each.encode("utf-8", "surrogateescape") for each in words], own)
         profile = member_profile()
         if profile and flags.keys().isdisjoint(_TLS):
             flags = _with_profile(flags, profile)
@@ -55,11 +63,28 @@ class QuickCommand:
             self.files = ["" for _ in _TLS]
         if self.scheme == "tcp":
             is_plain = flags.keys() <= {"endpoints"} and not (profile or is_named_etcdctl())
-            if self.is_health or not is_plain or needs_lookup(self.addresses[0][0]):
+            if name != "get" or not is_plain or needs_lookup(self.addresses[0][0]):
                 raise ValueError("not a simple native command")
-        # A timeout of whole seconds outlasts the fast path, so it has no effect on it.
+        # A timeout of whole seconds outlasts the fast path. Only a write that is handed over can reach it.
         if not all(re.fullmatch("[1-9][0-9]{0,3}s", flags[x]) for x in _TIMEOUTS if x in flags):
             raise ValueError("not a simple timeout")
+        self.timeout_seconds = float(flags.get("command-timeout", "")[:-1] or COMMAND_SECONDS)
+
+    def _read_request(self, words: list[bytes], own: dict[str, str | bool]) -> None:
+        self.is_value_only = bool(own.get("print-value-only"))
+        self.lease = parse_int(str(own["lease"]), 16) if "lease" in own else 0
+        self.value = self.range_end = b""
+        if self.name == "put":
+            self.key, self.value = words
+        elif self.name == "del":
+            is_prefix, is_from_key = bool(own.get("prefix")), bool(own.get("from-key"))
+            self.key, self.range_end = key_range(
+                words, "", is_prefix=is_prefix, is_from_key=is_from_key
+            )
+        else:
+            (self.key,) = words
+        if not self.key or (self.name == "endpoint" and self.key != b"health"):
+            raise ValueError("not a simple command")
 
 
 def needs_lookup(host: str) -> bool:

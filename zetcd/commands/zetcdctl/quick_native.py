@@ -1,4 +1,4 @@
-"""Reads one key over the unencrypted native protocol, for `quick_get`. See docs/reference/protocol.md."""
+"""Reads one key over the unencrypted native protocol, for `quick_path`. See docs/reference/protocol.md."""
 
 from __future__ import annotations
 

@@ -9,6 +9,7 @@ from urllib.parse import SplitResult, urlsplit
 
 from zetcd.client import FROM_KEY, prefix_end
 from zetcd.commands.zetcdctl.exits import CtlError, Exit
+from zetcd.commands.zetcdctl.key_text import delete_lines, put_lines
 from zetcd.commands.zetcdctl.member_profile import is_named_etcdctl
 from zetcd.commands.zetcdctl.printer import (
     LIMIT_COLUMNS,
@@ -101,14 +102,11 @@ def _range(response: RangeResponse, is_hex: bool) -> list[bytes]:
 
 
 def _put(response: PutResponse | PutTTLResponse, is_hex: bool) -> list[bytes]:
-    return [b"OK", *(_kv(response.prev_kv, is_hex) if response.prev_kv else ())]
+    return put_lines(_kv(response.prev_kv, is_hex) if response.prev_kv else ())
 
 
 def _delete(response: DeleteRangeResponse, is_hex: bool) -> list[bytes]:
-    lines = [b"%d" % response.deleted]
-    for kv in response.prev_kvs:
-        lines.extend(_kv(kv, is_hex))
-    return lines
+    return delete_lines(response.deleted, [x for kv in response.prev_kvs for x in _kv(kv, is_hex)])
 
 
 def _txn(response: TxnResponse, is_hex: bool) -> list[bytes]:

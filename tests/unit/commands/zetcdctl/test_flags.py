@@ -132,7 +132,7 @@ def test_the_fast_path_follows_the_same_rules(monkeypatch):
         "--print-value-only get k",
         "endpoint health --print-value-only",
     ):
-        with pytest.raises(ValueError, match=r"--cacert|--print-value-only"):
+        with pytest.raises(ValueError, match=r"--cacert|--print-value-only|not a simple command"):
             QuickCommand(line.split(), {})
 
 
