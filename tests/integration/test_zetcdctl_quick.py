@@ -34,8 +34,7 @@ from zetcd.commands.zetcdctl import quick_path
 quick_path.GRPC_SECONDS = quick_path.TIMEOUT_SECONDS = {PATIENCE_SECONDS}
 del sys.argv[0]
 code = quick_path.run_quickly(sys.argv[1:], os.environ)
-slow = {{"click", "zetcd.errors"}} | ({{"typing"}} if "--lease" not in sys.argv else set())
-assert not slow & (set(sys.modules) - earlier)
+assert not {{"click", "typing", "zetcd.errors"}} & (set(sys.modules) - earlier)
 sys.exit({{None: 99}}.get(code, code))
 """
 _FALLBACK = (99, b"", b"")
@@ -175,6 +174,7 @@ def test_neither_path_accepts_a_bad_certificate(paths, flags):
         "zetcdctl --endpoints {http} del long m --prefix",
         "zetcdctl --endpoints {http} put long",
         "zetcdctl --endpoints {http} put long v --lease x --lease 0",
+        "zetcdctl --endpoints {http} put long v --lease 8000000000000000",
         "zetcdctl --endpoints {http} put long v -w json",
         "ETCDCTL_USER=ann:secret zetcdctl --endpoints {http} put long v",
         f"zetcdctl --endpoints {{https}} {_TLS} --cacert {{other}} put long v",
@@ -190,6 +190,23 @@ def test_neither_path_accepts_a_bad_certificate(paths, flags):
 )
 def test_everything_else_is_left_to_the_regular_client(paths, line):
     assert paths[0](line) == _FALLBACK
+
+
+@pytest.mark.parametrize("flags", ["--endpoints {http}", "--endpoints {https} " + _TLS])
+def test_a_write_can_be_handed_over_at_any_moment(names, monkeypatch, capfd, flags):
+    monkeypatch.setattr(quick_path, "GRPC_SECONDS", PATIENCE_SECONDS)
+    # Keep the core dumps of the tests' own process enabled.
+    monkeypatch.setattr("zetcd.commands.zetcdctl.secrecy._PR_SET_DUMPABLE", -1)
+    key, waits = f"handed/{len(flags)}", [0, *(0.0001 * 1.3**each for each in range(20))]
+    line = f"put {key} {'v' * 131_000} {flags} --command-timeout {PATIENCE_SECONDS:.0f}s"
+    arguments, handovers = line.format(**names).split(), 0
+    for seconds in waits:
+        monkeypatch.setattr(quick_path, "TIMEOUT_SECONDS", seconds)
+        if (outcome := quick_path.run_quickly(arguments, {})) != 0:
+            handovers += outcome is not None
+            assert run(arguments, 0, outcome) == 0
+    assert capfd.readouterr() == ("OK\n" * len(waits), "")
+    assert (names["client"].get(key).kvs[0].version, handovers > 0) == (len(waits), True)
 
 
 def test_an_alarm_fails_the_health_check(paths, names):
@@ -310,5 +327,5 @@ def test_a_write_loads_only_two_small_modules_more_than_a_read(names, flags):
         output = subprocess.check_output([sys.executable, "-c", program, *arguments], text=True)
         return set(output.splitlines()[-1].split())
 
-    more = (loaded("put a b") | loaded("del a --prefix")) - loaded("get a")
+    more = (loaded("put a b --lease 0") | loaded("del a --prefix")) - loaded("get a")
     assert more == {"zetcd.commands.zetcdctl.key_text", "zetcd.common.prefixes"}

@@ -14,7 +14,6 @@ from zetcd.commands.flag_parser import DURATION, INTEGER, SWITCH, Flag, first_wo
 from zetcd.commands.zetcdctl.global_flags import COMMAND_SECONDS, GLOBAL_FLAGS, from_variables
 from zetcd.commands.zetcdctl.member_profile import is_named_etcdctl, member_profile
 lazy from zetcd.commands.zetcdctl.key_text import key_range
-lazy from zetcd.common.go_text import parse_int
 
 _TLS: Final = ("cacert", "cert", "key")
 _TIMEOUTS: Final = ("dial-timeout", "command-timeout")
@@ -72,7 +71,10 @@ class QuickCommand:
 
     def _read_request(self, words: list[bytes], own: dict[str, str | bool]) -> None:
         self.is_value_only = bool(own.get("print-value-only"))
-        self.lease = parse_int(str(own["lease"]), 16) if "lease" in own else 0
+        lease = str(own.get("lease", "0"))
+        if "lease" in own and not re.fullmatch("[0-7]?[0-9a-f]{1,15}", lease):
+            raise ValueError("not a lease id as `lease grant` prints it")
+        self.lease = int(lease, 16)
         self.value = self.range_end = b""
         if self.name == "put":
             self.key, self.value = words

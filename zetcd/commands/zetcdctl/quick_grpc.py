@@ -83,7 +83,7 @@ class QuickClient:
         is_put = command.name == "put"
         request = _field(1, command.key) + _field(2, command.value if is_put else command.range_end)
         if command.lease:
-            request += b"\x18" + _varint(command.lease % 2**64)
+            request += b"\x18" + _varint(command.lease)
         connection = self._connect(*command.addresses[0])
         try:
             # Like the regular client, give a write only to a member that answers. Until then, another can be chosen.
