@@ -208,6 +208,12 @@ static bool is_login_wanted(const zetcd_error *error)
     return error->number == ZETCD_ERROR_INVALID_AUTH_TOKEN || error->number == ZETCD_ERROR_AUTH_OLD_REVISION;
 }
 
+/** Every member hides the same keys, so neither this error nor a timeout of its retry is a reason to fail over. */
+static bool is_hidden(const zetcd_error *error)
+{
+    return error->number == ZETCD_ERROR_KEY_HIDDEN;
+}
+
 static void pause_call(zetcd *client, call *each, const zetcd_error *error)
 {
     int64_t pause = random_pause(client, RETRY_PAUSE, RETRY_PAUSE_MAX, each->attempts++);
@@ -248,8 +254,12 @@ void call_refused(zetcd *client, call *each, const zetcd_error *refusal, int64_t
         pause_call(client, each, &error);
     else
         finish(client, each, &error);
-    if (error.code == CODE_UNAVAILABLE && ++client->unavailable_count >= UNAVAILABLE_MAX)
+    if (is_hidden(&error)) {
+        client->answers++;
+        client->unavailable_count = 0;
+    } else if (error.code == CODE_UNAVAILABLE && ++client->unavailable_count >= UNAVAILABLE_MAX) {
         session_move_on(client, &error);
+    }
     calls_send(client);
 }
 
@@ -334,7 +344,7 @@ static bool expire_list(zetcd *client, const call_list *list)
             client->deadline_at = each->deadline < client->deadline_at ? each->deadline : client->deadline_at;
             continue;
         }
-        is_mute |= each->is_sent && client->answers == each->answers_before;
+        is_mute |= each->is_sent && client->answers == each->answers_before && !is_hidden(&each->error);
         expire(client, each);
     }
     return is_mute;

@@ -92,6 +92,10 @@ static void serve(gateway *self, zmq_msg_t *to, const uint8_t *frame, size_t siz
     } else if (frame[2] == FRAME_REQ && tag == ZETCD_LEASE_GRANT_REQUEST) {
         zetcd_lease_grant_response granted = {.header = header, .id = 1, .ttl = 1};
         answer(self, to, frame, FRAME_RES, &type_lease_grant_response, &granted);
+    } else if (frame[2] == FRAME_REQ && tag == ZETCD_RANGE_REQUEST && self->hides) {
+        zetcd_error_body error = {ZETCD_ERROR_KEY_HIDDEN, 14, text, RETRY_SAFE, text};
+        if (self->hidden_reads++ == 0)
+            answer(self, to, frame, FRAME_ERR, &type_error_body, &error);
     } else if (frame[2] == FRAME_REQ && tag == ZETCD_RANGE_REQUEST) {
         zetcd_range_response found = {header, &kv, 1, false, 1};
         answer(self, to, frame, FRAME_PARTIAL, &type_range_response, &found);

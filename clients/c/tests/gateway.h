@@ -19,6 +19,8 @@ typedef struct gateway {
     zetcd_bytes fence_secret;
     /** Number of responses to send on each watch, regardless of the credit that the client grants. */
     int flood;
+    /** If true, the first read is refused for a hidden key, and later reads get no response. */
+    bool hides;
     /** If nonzero, the gateway corrupts about half of its frames, using this value as the random seed. */
     uint64_t chance;
     /** The URL that the gateway listens on. */
@@ -28,6 +30,7 @@ typedef struct gateway {
     pthread_t thread;
     atomic_bool is_ending;
     atomic_int puts;
+    int hidden_reads;
 } gateway;
 
 /** Start the gateway. The caller must first set all fields that precede url in the struct. */

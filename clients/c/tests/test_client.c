@@ -47,6 +47,27 @@ static void test_calls(void)
     gateway_stop(&server);
 }
 
+static void test_hidden_key(void)
+{
+    gateway first = {.hides = true}, second = {};
+    gateway_start(&first);
+    gateway_start(&second);
+    char urls[2 * sizeof(first.url)];
+    snprintf(urls, sizeof(urls), "%s,%s", first.url, second.url);
+    zetcd_options options = {.timeout_ms = 60000, .connect_timeout_ms = 60000};
+    zetcd *client = zetcd_open(urls, &options, nullptr);
+    zetcd_range_response *found = nullptr;
+    check(zetcd_put(client, KEY, VALUE, nullptr) == 0, "a put before the hidden key");
+    zetcd_set_timeout(client, 2000);
+    check(zetcd_get(client, KEY, &found, nullptr) == ZETCD_ERROR_KEY_HIDDEN, "a read of a hidden key says so");
+    zetcd_set_timeout(client, 60000);
+    check(zetcd_put(client, KEY, VALUE, nullptr) == 0 && atomic_load(&first.puts) == 2,
+        "a member is not left when the retry of a hidden key times out");
+    zetcd_close(client);
+    gateway_stop(&first);
+    gateway_stop(&second);
+}
+
 static void never_done(void *, const zetcd_error *, void *)
 {
     check(false, "a cancelled call has no callback");
@@ -294,6 +315,7 @@ static void test_madness(uint64_t seed)
 int main(int count, char **arguments)
 {
     test_calls();
+    test_hidden_key();
     test_cancel();
     test_watch();
     test_flood();

@@ -252,7 +252,6 @@ impl Session {
         if error.may_have_happened() {
             self.abandon(id, &call);
         }
-        let is_unavailable = error.grpc_code() == GRPC_UNAVAILABLE;
         let may_repeat = match error.retry() {
             Retry::Safe => !error.reason().is_some_and(is_stale),
             Retry::Ambiguous => call.is_repeatable,
@@ -273,7 +272,9 @@ impl Session {
             }
             call.fail(error.clone());
         }
-        if is_unavailable {
+        if is_hidden(&error) {
+            (self.last_answer, self.unavailable) = (now, 0);
+        } else if error.grpc_code() == GRPC_UNAVAILABLE {
             self.unavailable += 1;
             if self.unavailable >= UNAVAILABLE_MAX {
                 self.move_on(&error, now);
@@ -336,7 +337,8 @@ impl Session {
         let is_urgent = calls.any(|call| call.deadline <= now && self.endangers_lease(call, now));
         let mut needs_move = false;
         for call in self.cancel(|call| call.deadline <= now) {
-            needs_move |= call.sent_at.is_some_and(|sent_at| self.last_answer < sent_at);
+            needs_move |= call.sent_at.is_some_and(|sent_at| self.last_answer < sent_at)
+                && !call.last_error.as_ref().is_some_and(is_hidden);
             call.expire(None);
         }
         for queue in [&mut self.held, &mut self.waiting] {
@@ -366,4 +368,9 @@ impl Session {
         }
         self.send_waiting(now);
     }
+}
+
+/// Every member hides the same keys, so neither this error nor a timeout of its retry is a reason to fail over.
+fn is_hidden(error: &Error) -> bool {
+    error.reason() == Some(Reason::KeyHidden)
 }

@@ -279,6 +279,25 @@ fn a_client_that_has_slept_opens_a_new_session_before_it_sends_a_change() {
 }
 
 #[test]
+fn a_member_is_left_for_unavailable_errors_or_a_timeout_unless_a_key_is_hidden() {
+    for (reason, stays) in [(Reason::KeyHidden, true), (Reason::NoLeader, false)] {
+        for refusals in [1, UNAVAILABLE_MAX] {
+            let (mut scene, _first) = Scene::open(options().follow(false));
+            let first = scene.session.connection.clone();
+            scene.pass(1000);
+            for _ in 0..refusals {
+                let id = scene.sent()[0].1;
+                let error = ErrorBody { text: reason.text().into(), code: 14, ..Default::default() };
+                scene.say(kind::ERR, id, error);
+                scene.pass(100);
+            }
+            scene.pass(4000);
+            assert_eq!(scene.session.connection == first, stays, "{refusals} times {reason:?}");
+        }
+    }
+}
+
+#[test]
 fn closing_says_goodbye_and_what_is_not_known() {
     let (mut scene, mut get) = Scene::open(options());
     let mut put = scene.call(PutRequest::new("a", "1"), false);

@@ -215,11 +215,19 @@ final class Calls {
         }
         if (endangersLease(call, error, now)) {
             session.leave(error, now);
+        } else if (isHidden(error)) {
+            lastAnswer = now;
+            unavailableCount = 0;
         } else if (error.isUnavailable() && ++unavailableCount >= UNAVAILABLE_MAX) {
             session.moveOn(error, now);
         }
         sendWaiting(now);
         return true;
+    }
+
+    /** Every member hides the same keys, so neither this error nor a timeout of its retry is a reason to fail over. */
+    private static boolean isHidden(ZetcdException error) {
+        return error != null && error.kind() == ErrorKind.KEY_HIDDEN;
     }
 
     /** Returns whether a call is a lease renewal that has failed because the member has stopped serving. */
@@ -342,7 +350,7 @@ final class Calls {
             call.fail(error);
             if (endangersLease(call, error, now)) {
                 urgent = error;
-            } else if (call.isSent && lastAnswer < call.sentAt) {
+            } else if (call.isSent && lastAnswer < call.sentAt && !isHidden(call.lastError)) {
                 unanswered = error;
             }
         }

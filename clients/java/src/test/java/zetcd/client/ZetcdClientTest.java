@@ -75,6 +75,29 @@ class ZetcdClientTest {
     }
 
     @Test
+    void aMemberIsNotLeftWhenTheRetryOfAHiddenKeyTimesOut() {
+        Semaphore refusals = new Semaphore(1);
+        Gateway.Script hiding = (frame, answer) -> {
+            if (frame.type() == Frame.REQ && frame.body(Request.class) instanceof PutRequest) {
+                answer(frame, answer);
+            } else if (refusals.tryAcquire()) {
+                answer.accept(Gateway.error(frame, ErrorKind.KEY_HIDDEN, 14, Retry.SAFE));
+            }
+        };
+        Lines log = new Lines(new LinkedBlockingQueue<>());
+        try (Gateway first = new Gateway(hiding);
+                Gateway second = new Gateway(ZetcdClientTest::answer);
+                ZetcdClient client = new ZetcdClient(patient(first.endpoint, second.endpoint)
+                        .withConnectTimeout(Duration.ofSeconds(50)).withFollow(false).withLogger(log))) {
+            await(client.put("a", "1"));
+            ZetcdClient hasty = client.withTimeout(Duration.ofSeconds(2));
+            assertEquals(ErrorKind.KEY_HIDDEN, assertThrows(ZetcdException.class, () -> await(hasty.get("a"))).kind());
+            await(client.put("a", "2"));
+            assertEquals(1, log.lines().stream().filter(line -> line.contains("session opened")).count());
+        }
+    }
+
+    @Test
     void cancelledCallsAreCancelledAtTheMember() throws Exception {
         BlockingQueue<Frame> frames = new LinkedBlockingQueue<>();
         try (Gateway gateway = new Gateway((frame, _) -> frames.add(frame));
