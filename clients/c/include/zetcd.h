@@ -105,7 +105,7 @@ ZETCD_API int zetcd_call(zetcd *client, int tag, const void *request, void **res
 
 /** Whether a client learns the members' advertised URLs, and turns to them when none of its own endpoints serves. */
 enum zetcd_follow {
-    /** It does so if it has several endpoints. */
+    /** It does so if it has several endpoints, and the members advertise one of them that is not loopback. */
     ZETCD_FOLLOW_DEFAULT,
     ZETCD_FOLLOW_ON,
     ZETCD_FOLLOW_OFF

@@ -4,10 +4,6 @@
 #include <stdlib.h>
 #include <strings.h>
 
-enum { HOST_BYTES = 256 };
-
-typedef enum reach { NOWHERE, THIS_MACHINE, OTHER_MACHINE } reach;
-
 static reach reach_of_ipv4(const uint8_t *bytes)
 {
     return bytes[0] == 127 ? THIS_MACHINE : (bytes[0] | bytes[1] | bytes[2] | bytes[3]) == 0 ? NOWHERE : OTHER_MACHINE;
@@ -38,17 +34,16 @@ static reach reach_of_host(char *host, size_t size)
     return strcasecmp(host, "localhost") == 0 ? THIS_MACHINE : OTHER_MACHINE;
 }
 
-/** Return where a URL leads, which is nowhere unless it is tcp://host:port. */
-static reach reach_of(const char *url)
+reach reach_of(const char *url)
 {
     const char *colon = strncmp(url, "tcp://", 6) == 0 ? strrchr(url + 6, ':') : nullptr;
     if (colon == nullptr || colon[1 + strspn(colon + 1, "0123456789")] != 0)
         return NOWHERE;
     long port = strtol(colon + 1, nullptr, 10);
     size_t size = (size_t)(colon - url) - 6;
-    if (port < 1 || port > UINT16_MAX || size == 0 || size >= HOST_BYTES)
+    if (port < 1 || port > UINT16_MAX || size == 0 || strlen(url) >= URL_BYTES)
         return NOWHERE;
-    char host[HOST_BYTES] = {};
+    char host[URL_BYTES] = {};
     memcpy(host, url + 6, size);
     return reach_of_host(host, size);
 }
@@ -61,16 +56,10 @@ bool url_list_has(const url_list *list, const char *url)
     return false;
 }
 
-static bool is_allowed(reach target, bool is_local, bool is_encrypted)
-{
-    /* Without encryption, a tunnel that ends on this machine may be what protects the password. */
-    return target == THIS_MACHINE ? is_local : target == OTHER_MACHINE && (!is_local || is_encrypted);
-}
-
-url_list advertised_urls(const zetcd_member_list_response *list, const char *source, bool is_encrypted)
+url_list advertised_urls(const zetcd_member_list_response *list)
 {
     url_list found = {};
-    bool is_local = reach_of(source) == THIS_MACHINE, has_more = true;
+    bool has_more = true;
     for (size_t rank = 0; has_more; rank++) {
         has_more = false;
         for (size_t i = 0; i < list->members_count && found.count < LISTED_MAX; i++) {
@@ -79,7 +68,7 @@ url_list advertised_urls(const zetcd_member_list_response *list, const char *sou
                 continue;
             has_more = true;
             const char *url = member->native_urls[rank].data;
-            if (is_allowed(reach_of(url), is_local, is_encrypted) && !url_list_has(&found, url))
+            if (reach_of(url) != NOWHERE && !url_list_has(&found, url))
                 found.urls[found.count++] = url;
         }
     }

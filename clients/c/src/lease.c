@@ -174,12 +174,10 @@ zetcd_lease *zetcd_lease_keep(zetcd *client, int64_t ttl_seconds, zetcd_error *e
         zetcd_set_timeout(lease->client, earliest(client->options.timeout_ms, lease->ttl_ms / RENEW_SHARE));
         zetcd_set_log(lease->client, client->log, client->log_context);
         /* The endpoints that the application gave may all be gone by now. */
-        if (!route_copy(&lease->client->route, &client->route))
-            fail_memory(error);
-        else if (start(lease))
+        route_copy(&lease->client->route, &client->route);
+        if (start(lease))
             return lease;
-        else
-            fail_busy(error, "no thread can be made");
+        fail_busy(error, "no thread can be made");
         zetcd_close(lease->client);
     }
     free(lease);

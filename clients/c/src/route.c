@@ -1,5 +1,6 @@
 #include "route.h"
 
+#include <stdio.h>
 #include <stdlib.h>
 
 #include "client.h"
@@ -26,22 +27,23 @@ static bool contains(const size_t *slots, size_t count, size_t slot)
     return false;
 }
 
-/** Divide the listed and own endpoints into preferred ones and spares. */
-static void arrange(route *self, const size_t *listed, size_t listed_count)
+/** Divide the learned and own endpoints into preferred ones and spares. */
+static void arrange(route *self, const size_t *learned, size_t learned_count)
 {
+    self->prefers_learned =
+        self->current >= self->own_count || (self->prefers_learned && contains(learned, learned_count, self->current));
     size_t count = 0;
-    for (size_t i = 0; self->prefers_listed && i < listed_count; i++)
-        self->order[count++] = listed[i];
-    for (size_t i = 0; !self->prefers_listed && i < self->own_count; i++)
-        if (!self->slots[i].was_listed || self->slots[i].is_listed || i == self->current)
+    for (size_t i = 0; self->prefers_learned && i < learned_count; i++)
+        self->order[count++] = learned[i];
+    for (size_t i = 0; !self->prefers_learned && i < self->own_count; i++)
+        if (route_trusts(self, i))
             self->order[count++] = i;
     if (count == 0)
-        for (; count < self->own_count; count++)
-            self->order[count] = count;
+        self->order[count++] = self->current;
     self->preferred_count = count;
-    for (size_t i = 0; i < listed_count; i++)
-        if (!contains(self->order, count, listed[i]))
-            self->order[count++] = listed[i];
+    for (size_t i = 0; i < learned_count; i++)
+        if (!contains(self->order, count, learned[i]))
+            self->order[count++] = learned[i];
     for (size_t i = 0; i < self->own_count; i++)
         if (!contains(self->order, count, i))
             self->order[count++] = i;
@@ -59,8 +61,8 @@ static int take_own(route *self, char *urls, zetcd_error *error)
     for (const char *url = strtok_r(urls, ", ", &rest); url != nullptr; url = strtok_r(nullptr, ", ", &rest)) {
         if (strncmp(url, "tcp://", 6) != 0 || strrchr(url + 6, ':') == nullptr)
             return fail_argument(error, "an endpoint must be tcp://host:port");
-        if ((self->slots[self->own_count++].url = strdup(url)) == nullptr)
-            return fail_memory(error);
+        if (snprintf(self->slots[self->own_count++].url, URL_BYTES, "%s", url) >= URL_BYTES)
+            return fail_argument(error, "an endpoint must be shorter than 320 bytes");
     }
     return self->own_count > 0 ? 0 : fail_argument(error, "endpoints must not be empty");
 }
@@ -79,32 +81,23 @@ int route_init(route *self, const char *urls, const zetcd_options *options, zetc
     free(text);
     if (number != 0)
         return number;
-    self->follows = options->follow == ZETCD_FOLLOW_DEFAULT ? self->own_count > 1 : options->follow == ZETCD_FOLLOW_ON;
+    self->follow = options->follow == ZETCD_FOLLOW_DEFAULT && self->own_count == 1 ? ZETCD_FOLLOW_OFF : options->follow;
     arrange(self, nullptr, 0);
     self->tried = 1;
     return 0;
 }
 
-bool route_copy(route *self, const route *other)
+void route_copy(route *self, const route *other)
 {
     endpoint *slots = self->slots;
     size_t *order = self->order;
     *self = *other;
-    self->slots = slots;
+    self->slots = memcpy(slots, other->slots, slots_count(self) * sizeof(*slots));
     self->order = memcpy(order, other->order, slots_count(self) * sizeof(*order));
-    for (size_t i = 0; i < slots_count(self); i++) {
-        free(slots[i].url);
-        slots[i] = other->slots[i];
-        if (slots[i].url != nullptr && (slots[i].url = strdup(slots[i].url)) == nullptr)
-            return false;
-    }
-    return true;
 }
 
 void route_free(route *self)
 {
-    for (size_t i = 0; self->slots != nullptr && i < slots_count(self); i++)
-        free(self->slots[i].url);
     free(self->slots);
     free(self->order);
 }
@@ -121,11 +114,6 @@ bool route_has_others(const route *self)
     return self->preferred_count + self->spares_count > 1;
 }
 
-bool route_is_at_own(const route *self)
-{
-    return self->current < self->own_count;
-}
-
 bool route_is_at_spare(const route *self)
 {
     return self->order[self->position] != self->current;
@@ -136,7 +124,7 @@ static size_t round_length(const route *self)
     return self->preferred_count + (self->spares_count > 0);
 }
 
-/** A round has only one spare, because behind a tunnel the advertised URLs are black holes. */
+/** A round has only one spare, because waiting for many dead addresses could outlast a lease. */
 static void advance(route *self)
 {
     if (self->tried >= self->preferred_count && self->spares_count > 0) {
@@ -211,62 +199,79 @@ bool route_next_other(const route *self, size_t *step, size_t *slot)
 
 /* --- checking and learning ------------------------------------------------------------------------------ */
 
-bool route_trusts(const route *self, size_t slot, uint64_t cluster_id)
+bool route_trusts(const route *self, size_t slot)
 {
-    return slot < self->own_count || cluster_id == self->cluster_id;
+    return slot < self->own_count && !self->slots[slot].is_retired;
+}
+
+const char *route_objection(const route *self, size_t slot, const zetcd_welcome *welcome)
+{
+    if (self->is_encrypted || route_trusts(self, slot))
+        return nullptr;
+    if (welcome->cluster_id != self->cluster_id)
+        return "it belongs to another cluster";
+    for (size_t i = 0; i < VOTERS_MAX && self->voters[i].id != 0; i++)
+        if (self->voters[i].id == welcome->member_id && self->voters[i].is_removed)
+            return "this member was removed from the cluster";
+    return nullptr;
 }
 
 int64_t route_welcomed(route *self, uint64_t cluster_id, int64_t now)
 {
     route_forget_refusals(self);
-    if (cluster_id != self->cluster_id) {
-        self->cluster_id = cluster_id;
-        self->source_due = 0;
-        self->prefers_listed = false;
-        for (size_t i = 0; i < slots_count(self); i++)
-            self->slots[i].is_listed = self->slots[i].was_listed = false;
-        arrange(self, nullptr, 0);
-    }
+    self->source_due = cluster_id == self->cluster_id ? self->source_due : 0;
+    self->cluster_id = cluster_id;
     if (self->first_list_at == 0)
         self->first_list_at = now + FIRST_LIST_DELAY;
-    if (!self->follows)
+    if (self->follow == ZETCD_FOLLOW_OFF)
         return FAR;
     return self->source_due != 0 && self->source == self->current ? self->source_due : self->first_list_at;
 }
 
-/** Return the slot of a URL, and give it a free one if it has none. Return SIZE_MAX if allocation fails. */
+/** Return the slot of a listed URL, and give it a free one if it has none. There is room for a whole list. */
 static size_t place(route *self, const char *url)
 {
-    size_t vacant = SIZE_MAX;
+    size_t vacant = 0;
     for (size_t i = 0; i < slots_count(self); i++) {
-        if (self->slots[i].url == nullptr)
-            vacant = i;
-        else if (strcmp(self->slots[i].url, url) == 0)
+        if (strcmp(self->slots[i].url, url) == 0)
             return i;
+        vacant = self->slots[i].url[0] == 0 ? i : vacant;
     }
-    return vacant != SIZE_MAX && (self->slots[vacant].url = strdup(url)) != nullptr ? vacant : SIZE_MAX;
+    snprintf(self->slots[vacant].url, URL_BYTES, "%s", url);
+    return vacant;
+}
+
+static void record_voters(route *self, const zetcd_member_list_response *list)
+{
+    for (size_t i = 0; i < VOTERS_MAX; i++)
+        self->voters[i].is_removed = true;
+    for (size_t i = 0; i < list->members_count; i++) {
+        size_t at = 0;
+        while (at < VOTERS_MAX && self->voters[at].id != 0 && self->voters[at].id != list->members[i].id)
+            at++;
+        if (at < VOTERS_MAX && !list->members[i].is_learner)
+            self->voters[at] = (voter){.id = list->members[i].id};
+    }
 }
 
 void route_learn(route *self, const zetcd_member_list_response *list, int64_t now)
 {
-    url_list found = advertised_urls(list, route_current(self)->url, self->is_encrypted);
+    url_list found = advertised_urls(list);
     for (size_t i = 0; i < slots_count(self); i++) {
         endpoint *each = &self->slots[i];
-        each->is_listed = each->url != nullptr && url_list_has(&found, each->url);
-        each->was_listed |= each->is_listed;
-        if (!each->is_listed && i >= self->own_count && i != self->current) {
-            free(each->url);
+        bool is_listed = url_list_has(&found, each->url);
+        each->is_retired = (each->is_retired || each->is_listed) && !is_listed && i != self->current;
+        each->is_listed = is_listed;
+        self->shares_view |= is_listed && i < self->own_count && reach_of(each->url) == OTHER_MACHINE;
+        if (!is_listed && i >= self->own_count && i != self->current)
             *each = (endpoint){};
-        }
     }
-    size_t listed[LISTED_MAX] = {}, count = 0;
-    for (size_t i = 0; i < found.count; i++) {
-        size_t slot = place(self, found.urls[i]);
-        if (slot != SIZE_MAX)
-            listed[count++] = slot;
-    }
+    size_t learned[LISTED_MAX] = {}, count = 0;
+    for (size_t i = 0; i < found.count; i++)
+        if (self->follow == ZETCD_FOLLOW_ON || (self->shares_view && reach_of(found.urls[i]) == OTHER_MACHINE))
+            learned[count++] = place(self, found.urls[i]);
+    record_voters(self, list);
     self->source = self->current;
     self->source_due = now + LIST_INTERVAL;
-    self->prefers_listed = !route_is_at_own(self) || (self->prefers_listed && route_current(self)->is_listed);
-    arrange(self, listed, count);
+    arrange(self, learned, count);
 }

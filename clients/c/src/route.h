@@ -7,25 +7,32 @@
 
 #include "advertised.h"
 #include "keys.h"
+#include "messages.h"
 
 enum {
+    VOTERS_MAX = 128,
     LIST_INTERVAL = 60000,
     /* A program that ends this soon after its first WELCOME never asks for the members. */
     FIRST_LIST_DELAY = 1000
 };
 
 typedef struct endpoint {
-    /** NULL if this slot is free. */
-    char *url;
+    /** Empty if this slot is free. */
+    char url[URL_BYTES];
     bool is_listed;
-    /** True if a list has had this endpoint. */
-    bool was_listed;
+    /** True if this endpoint has left the list, and has not given one since. */
+    bool is_retired;
     /** True if this endpoint has rejected the client with a non-retryable error. */
     bool is_refused;
     /** The earliest time to reconnect to this endpoint, as requested by the member. */
     int64_t not_before;
     key_trial trial;
 } endpoint;
+
+typedef struct voter {
+    uint64_t id;
+    bool is_removed;
+} voter;
 
 /** Endpoints are identified by their slots, which do not move, because a transport borrows their URLs and trials. */
 typedef struct route {
@@ -36,11 +43,15 @@ typedef struct route {
     size_t *order;
     size_t preferred_count;
     size_t spares_count;
-    bool follows;
+    enum zetcd_follow follow;
+    /** True once a list has shown that the client shares the members' view of the network. */
+    bool shares_view;
     bool is_encrypted;
-    bool prefers_listed;
-    /** The id in the last WELCOME from an own endpoint. */
+    bool prefers_learned;
+    /** The id of the last session's cluster. */
     uint64_t cluster_id;
+    /** The first members that have been voters. Unused entries have the id 0. */
+    voter voters[VOTERS_MAX];
     /** 0 before the first WELCOME. */
     int64_t first_list_at;
     /** The slot that gave the last list, and when to ask it again. The time is 0 if there is no list. */
@@ -59,13 +70,12 @@ typedef struct route {
 
 /** Take the own endpoints from a comma-separated list. The route must be freed even if this fails. */
 int route_init(route *self, const char *urls, const zetcd_options *options, zetcd_error *error);
-/** Replace a route with a copy of one that has the same own endpoints. Return false if allocation fails. */
-bool route_copy(route *self, const route *other);
+/** Replace a route with a copy of one that has the same own endpoints. */
+void route_copy(route *self, const route *other);
 void route_free(route *self);
 
 endpoint *route_current(const route *self);
 bool route_has_others(const route *self);
-bool route_is_at_own(const route *self);
 bool route_is_at_spare(const route *self);
 
 /** Select the next member to connect to. Return 0 if it can be contacted now, or otherwise the time to wait. */
@@ -85,8 +95,10 @@ void route_forget_refusals(route *self);
  */
 bool route_next_other(const route *self, size_t *step, size_t *slot);
 
-/** Return whether an endpoint that has shown the given cluster id may get a token, a password or a request. */
-bool route_trusts(const route *self, size_t slot, uint64_t cluster_id);
+/** Return whether an endpoint needs no check, because it is the client's own and is not retired. */
+bool route_trusts(const route *self, size_t slot);
+/** Return why an endpoint that has sent this WELCOME must get no token, password or request, or NULL if it may. */
+const char *route_objection(const route *self, size_t slot, const zetcd_welcome *welcome);
 /** Record that a session has opened, and return when it should first ask for the members. */
 int64_t route_welcomed(route *self, uint64_t cluster_id, int64_t now);
 /** Take the member list that the current member has given. No search may be running. */

@@ -52,8 +52,8 @@ static bool is_better(const zetcd *client, const uint8_t *frame, size_t size)
     if (!has_header(frame, size) || frame[2] != FRAME_WELCOME ||
         decode_message(&type_welcome, frame + HEADER_BYTES, size - HEADER_BYTES, &welcome) != CODEC_OK)
         return false;
-    bool is_good = !has_feature(welcome, "leaderless") &&
-                   route_trusts(&client->route, client->search.slot, ((const zetcd_welcome *)welcome)->cluster_id);
+    bool is_good =
+        !has_feature(welcome, "leaderless") && route_objection(&client->route, client->search.slot, welcome) == nullptr;
     zetcd_free(welcome);
     return is_good;
 }
@@ -73,7 +73,7 @@ void search_step(zetcd *client)
         if (is_found) {
             search_end(client);
             session_move_to(client, self->slot);
-        } else if (cause.has_other_keys && self->slot >= client->route.own_count) {
+        } else if (cause.has_other_keys && !route_trusts(&client->route, self->slot)) {
             greet(client);
         } else if (result != 0 || cause.reason != nullptr || client->now >= self->deadline) {
             greet_next(client);

@@ -5,8 +5,6 @@
  *     ^                  ^  │ failed                            │ lost, silent, GOAWAY, gap, refused
  *     └─nothing wanted── PAUSED <──────────────────────────────┘  (no pause if a member is still untried)
  */
-#include <inttypes.h>
-#include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
 
@@ -96,7 +94,7 @@ void session_connect(zetcd *client)
     if (problem != nullptr)
         log_event(client, ZETCD_LOG_WARNING, "key file unreadable: error=%s", problem);
     transport_open(&client->transport, member->url, &member->trial, &client->options);
-    client->withholds_token = !route_is_at_own(&client->route) && client->token != nullptr;
+    client->withholds_token = !route_trusts(&client->route, client->route.current) && client->token != nullptr;
     send_hello(client, &client->transport, client->withholds_token ? nullptr : client->token);
 }
 
@@ -166,7 +164,7 @@ static void session_refused(zetcd *client, const zetcd_error *error, enum zetcd_
 void session_broken(zetcd *client, loss cause)
 {
     /* A spare gets one attempt in several rounds, so trying one key each time could outlast a lease. */
-    if (cause.has_other_keys && !route_is_at_own(&client->route)) {
+    if (cause.has_other_keys && !route_trusts(&client->route, client->route.current)) {
         session_connect(client);
         return;
     }
@@ -313,20 +311,13 @@ bool has_feature(const zetcd_welcome *welcome, const char *name)
     return false;
 }
 
-static void leave_stranger(zetcd *client, uint64_t cluster_id)
-{
-    char reason[80];
-    snprintf(reason, sizeof(reason), "it belongs to cluster %" PRIx64 ", not %" PRIx64, cluster_id,
-        client->route.cluster_id);
-    session_lost(client, reason);
-}
-
 static void on_welcome(zetcd *client, const zetcd_welcome *welcome)
 {
     if (client->state != CONNECTING)
         return;
-    if (!route_trusts(&client->route, client->route.current, welcome->cluster_id)) {
-        leave_stranger(client, welcome->cluster_id);
+    const char *objection = route_objection(&client->route, client->route.current, welcome);
+    if (objection != nullptr) {
+        session_lost(client, objection);
         return;
     }
     if (client->withholds_token) {

@@ -25,15 +25,23 @@ static void check_text(const char *found, const char *expected)
     }
 }
 
-static route made(const char *own)
+static route made_with(const char *own, enum zetcd_follow follow)
 {
     route self;
-    check(route_init(&self, own, &(zetcd_options){.follow = ZETCD_FOLLOW_ON}, nullptr) == 0, own);
+    check(route_init(&self, own, &(zetcd_options){.follow = follow}, nullptr) == 0, own);
     route_welcomed(&self, 1, 0);
     return self;
 }
 
-/** Give a route a list. Spaces separate the members, and commas the addresses of one member. */
+static route made(const char *own)
+{
+    return made_with(own, ZETCD_FOLLOW_ON);
+}
+
+/**
+ * Give a route a list. Spaces separate the members, and commas the addresses of one member. A member's id is the first
+ * letter of its address.
+ */
 static void learn(route *self, const char *list)
 {
     char text[TEXT_BYTES], room[URLS_MAX][40], *rest = nullptr, *inner = nullptr;
@@ -42,7 +50,7 @@ static void learn(route *self, const char *list)
     size_t count = 0, used = 0;
     snprintf(text, sizeof(text), "%s", list);
     for (char *each = strtok_r(text, " ", &rest); each != nullptr; each = strtok_r(nullptr, " ", &rest), count++) {
-        members[count] = (zetcd_member){.native_urls = urls + used};
+        members[count] = (zetcd_member){.id = (uint8_t)each[0], .native_urls = urls + used};
         for (char *url = strtok_r(each, ",", &inner); url != nullptr; url = strtok_r(nullptr, ",", &inner), used++) {
             snprintf(room[used], sizeof(*room), "tcp://%s", url);
             urls[used] = zetcd_text(room[used]);
@@ -78,16 +86,75 @@ static void check_attempts(route *self, int count, const char *expected)
     check_text(text, expected);
 }
 
-static void test_loopback_and_protection(void)
+static bool admits(const route *self, size_t slot, uint64_t cluster_id, uint8_t member)
 {
-    const char *all = "127.0.0.2:1 LocalHost:1 [::1]:1 [::ffff:127.0.0.1]:1 b:1";
-    const char *own[] = {"tcp://a:1", "tcp://localhost:9", "tcp://[::1]:9"};
-    const char *expected[] = {"b:1", "127.0.0.2:1 LocalHost:1 [::1]:1 [::ffff:127.0.0.1]:1", all};
-    for (int i = 0; i < 3; i++) {
-        route self = made(own[i]);
-        self.is_encrypted = i == 2;
-        learn(&self, all);
-        check_others(&self, expected[i]);
+    return route_objection(self, slot, &(zetcd_welcome){.cluster_id = cluster_id, .member_id = member}) == nullptr;
+}
+
+static void test_default(void)
+{
+    route self = made_with("tcp://127.0.0.2:1,tcp://a:1", ZETCD_FOLLOW_DEFAULT);
+    learn(&self, "127.0.0.2:1 b:1");
+    check_others(&self, "a:1");
+    learn(&self, "127.0.0.2:1 a:1 b:1");
+    check_others(&self, "a:1 b:1");
+    learn(&self, "127.0.0.2:1 c:1");
+    check_others(&self, "c:1 a:1");
+    route_free(&self);
+}
+
+static void test_loopback(void)
+{
+    for (int is_forced = 0; is_forced < 2; is_forced++) {
+        route self = made_with("tcp://a:1,tcp://z:1", is_forced ? ZETCD_FOLLOW_ON : ZETCD_FOLLOW_DEFAULT);
+        learn(&self, "a:1 127.0.0.2:1 LocalHost:1 [::1]:1 [::ffff:127.0.0.1]:1 b:1");
+        check_others(&self, is_forced ? "z:1 127.0.0.2:1 LocalHost:1 [::1]:1 [::ffff:127.0.0.1]:1 b:1" : "z:1 b:1");
+        route_free(&self);
+    }
+}
+
+static void test_check(void)
+{
+    route self = made("tcp://a:1,tcp://b:1");
+    learn(&self, "a:1 b:1");
+    check(admits(&self, 1, 2, 'x'), "an own endpoint is not checked");
+    learn(&self, "a:1 c:1");
+    const size_t slots[] = {1, self.order[1]};
+    for (size_t i = 0; i < 2; i++) {
+        check(admits(&self, slots[i], 1, 'c') && admits(&self, slots[i], 1, 'x'), "a member of the cluster passes");
+        check(!admits(&self, slots[i], 2, 'c'), "another cluster at a retired or learned endpoint does not");
+        check(!admits(&self, slots[i], 1, 'b'), "nor does a removed member");
+    }
+    for (size_t i = 0; i < 2; i++) {
+        route_choose(&self, slots[i]);
+        learn(&self, "c:1");
+    }
+    check(admits(&self, 1, 2, 'b'), "an endpoint that has given a list is no longer retired");
+    route_free(&self);
+}
+
+static void test_restore(void)
+{
+    route self = made("tcp://a:1");
+    self.is_encrypted = true;
+    learn(&self, "b:1 c:1");
+    route_choose(&self, self.order[1]);
+    learn(&self, "b:1 c:1");
+    check(admits(&self, self.current, 2, 'x'), "keys vouch for a restored cluster");
+    check(route_welcomed(&self, 2, 9) == FIRST_LIST_DELAY, "a restored cluster is asked at once");
+    check_attempts(&self, 3, "c:1 b:1 a:1");
+    route_free(&self);
+}
+
+static void test_long_endpoint(void)
+{
+    char url[URL_BYTES + 1];
+    for (int size = URL_BYTES - 1; size <= URL_BYTES; size++) {
+        route self;
+        snprintf(url, sizeof(url), "tcp://a:%0*d", size - 8, 1);
+        bool fits = size < URL_BYTES;
+        check((route_init(&self, url, &(zetcd_options){}, nullptr) == 0) == fits, "an own endpoint is never cut");
+        check((reach_of(url) != NOWHERE) == fits, "a listed endpoint is never cut");
         route_free(&self);
     }
 }
@@ -134,7 +201,7 @@ static void test_preference(void)
     learn(&self, "a:1 b:1");
     check_attempts(&self, 3, "a:1 tunnel:1 b:1");
     learn(&self, "*:1");
-    check_attempts(&self, 2, "a:1 tunnel:1");
+    check_attempts(&self, 2, "b:1 a:1");
     route_free(&self);
 }
 
@@ -179,7 +246,8 @@ static void test_learned_member(void)
     int file = mkstemp(path);
     dprintf(file, "curve-public %s a\ncurve-public %s b\n", other, public);
     close(file);
-    zetcd_options options = {.timeout_ms = 60000, .connect_timeout_ms = 30000, .server_keys_file = path};
+    zetcd_options options = {
+        .timeout_ms = 60000, .connect_timeout_ms = 30000, .server_keys_file = path, .follow = ZETCD_FOLLOW_ON};
     zetcd *client = zetcd_open(unencrypted.url, &options, nullptr);
     zetcd_set_log(client, count_failed_attempts, server.url);
     learn(&client->route, server.url + 6);
@@ -196,7 +264,11 @@ static void test_learned_member(void)
 
 int main(void)
 {
-    test_loopback_and_protection();
+    test_default();
+    test_loopback();
+    test_check();
+    test_restore();
+    test_long_endpoint();
     test_order_and_bound();
     test_retirement();
     test_preference();

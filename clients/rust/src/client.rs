@@ -238,8 +238,8 @@ async fn serve(
     let (mut search, mut search_link) = (Search::new(options.clone()), Link::new(options));
     let mut is_closed = false;
     while !is_closed {
-        if let Some((origin, candidates)) = session.redirected.take() {
-            search.begin(origin, candidates, Instant::now());
+        if let Some((origin, route)) = session.redirected.take() {
+            search.begin(origin, route, Instant::now());
         }
         if let Some((origin, endpoint)) = search.found.take() {
             session.move_to(endpoint, origin, Instant::now());

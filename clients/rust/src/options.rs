@@ -28,7 +28,7 @@ const DEFAULT_PORT: u16 = 2382;
 pub struct Options {
     /// Member addresses in `host:port` form.
     pub(crate) endpoints: Vec<String>,
-    /// `None` means that the client follows the membership if it has several endpoints.
+    /// `None` leaves it to the member list whether the client follows the membership.
     pub(crate) follow: Option<bool>,
     pub(crate) timeout: Duration,
     pub(crate) connect_timeout: Duration,
@@ -93,7 +93,8 @@ impl Options {
     }
 
     /// Sets whether the client learns the members' advertised addresses, and turns to them when none of its own
-    /// endpoints serves. By default, it does so if it has several endpoints.
+    /// endpoints serves. By default, it does so if it has several endpoints, and the members advertise one of them that
+    /// is not loopback.
     pub fn follow(mut self, follows: bool) -> Self {
         self.follow = Some(follows);
         self

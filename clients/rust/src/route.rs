@@ -2,7 +2,7 @@
 //! in the protocol specification.
 
 use crate::error::Error;
-use crate::messages::Member;
+use crate::messages::{Member, Welcome};
 use crate::options::{Options, parse_endpoint};
 use std::collections::{HashMap, HashSet};
 use std::net::IpAddr;
@@ -19,21 +19,23 @@ const FIRST_LIST_DELAY: Duration = Duration::from_secs(1);
 /// A member's address in `host:port` form.
 pub(crate) type Address = Arc<str>;
 
-/// An address to greet, and the cluster id that it must show unless it is one of the client's own.
-pub(crate) type Candidate = (Address, Option<u64>);
-
+#[derive(Clone, Default)]
 pub(crate) struct Route {
     own: Vec<Address>,
-    follows: bool,
+    /// `None` until the options decide, or a list shows that the client shares the members' view of the network.
+    follows: Option<bool>,
+    learns_loopback: bool,
     is_encrypted: bool,
-    /// The id in the last WELCOME from an own address.
-    cluster_id: Option<u64>,
+    /// The id of the last session's cluster.
+    cluster_id: u64,
+    /// Whether each member that has been a voter is one in the last list.
+    voters: HashMap<u64, bool>,
     first_list_at: Option<Instant>,
     /// The address that gave the last list, and when it did.
     source: Option<(Address, Instant)>,
-    /// The own addresses that have been in a list.
-    once_listed: HashSet<Address>,
-    prefers_listed: bool,
+    /// Whether each own address that has been listed still is. One that is not is retired.
+    own_listed: HashMap<Address, bool>,
+    prefers_learned: bool,
     /// Never empty.
     preferred: Vec<Address>,
     spares: Vec<Address>,
@@ -55,23 +57,14 @@ impl Route {
     pub fn new(options: &Options) -> Self {
         let own: Vec<Address> = options.endpoints.iter().map(|each| each[..].into()).collect();
         Self {
-            follows: options.follow.unwrap_or(own.len() > 1),
+            follows: options.follow.or((own.len() == 1).then_some(false)),
+            learns_loopback: options.follow == Some(true),
             is_encrypted: options.is_encrypted(),
-            cluster_id: None,
-            first_list_at: None,
-            source: None,
-            once_listed: HashSet::new(),
-            prefers_listed: false,
             preferred: own.clone(),
-            spares: Vec::new(),
             current: own[0].clone(),
             own,
-            position: 0,
             tried: 1,
-            spares_tried: 0,
-            failures: 0,
-            away_until: HashMap::new(),
-            refusals: HashMap::new(),
+            ..Self::default()
         }
     }
 
@@ -79,8 +72,8 @@ impl Route {
         self.preferred.len() + self.spares.len() > 1
     }
 
-    pub fn is_at_own(&self) -> bool {
-        self.own.contains(&self.current)
+    pub fn is_at_trusted(&self) -> bool {
+        self.trusts(&self.current)
     }
 
     pub fn is_at_spare(&self) -> bool {
@@ -144,11 +137,10 @@ impl Route {
     }
 
     /// Returns the other addresses, in the order in which a search asks them.
-    pub fn others(&self) -> Vec<Candidate> {
+    pub fn others(&self) -> Vec<Address> {
         let (before, after) = self.preferred.split_at(self.position + 1);
         let all = after.iter().chain(before).chain(&self.spares);
-        let candidate = |each: &Address| (each.clone(), self.required_id(each));
-        all.filter(|each| **each != self.current).map(candidate).collect()
+        all.filter(|each| **each != self.current).cloned().collect()
     }
 
     fn round_length(&self) -> usize {
@@ -159,7 +151,7 @@ impl Route {
         self.preferred.iter().position(|each| *each == self.current)
     }
 
-    /// A round has only one spare, because behind a tunnel the advertised addresses are black holes.
+    /// A round has only one spare, because waiting for many dead addresses could outlast a lease.
     fn advance(&mut self) {
         if self.tried >= self.preferred.len() && !self.spares.is_empty() {
             self.current = self.spares[self.spares_tried % self.spares.len()].clone();
@@ -174,26 +166,31 @@ impl Route {
 
     // --- checking and learning --------------------------------------------------------------------
 
-    fn required_id(&self, address: &Address) -> Option<u64> {
-        self.cluster_id.filter(|_| !self.own.contains(address))
+    /// Returns whether an address needs no check, because it is the client's own and is not retired.
+    fn trusts(&self, address: &Address) -> bool {
+        self.own.contains(address) && self.own_listed.get(address) != Some(&false)
     }
 
-    /// Returns the id that the current member should have shown, if it belongs to another cluster.
-    pub fn mismatch(&self, cluster_id: u64) -> Option<u64> {
-        self.required_id(&self.current).filter(|&id| id != cluster_id)
+    /// Returns why an address that has sent this WELCOME must get no token, password or request, if it must not.
+    pub fn objection(&self, address: &Address, welcome: &Welcome) -> Option<String> {
+        let (cluster, member) = (welcome.cluster_id, welcome.member_id);
+        if self.is_encrypted || self.trusts(address) {
+            None
+        } else if cluster != self.cluster_id {
+            Some(format!("it belongs to cluster {cluster:x}, not {:x}", self.cluster_id))
+        } else {
+            let is_removed = self.voters.get(&member) == Some(&false);
+            is_removed.then(|| format!("member {member:x} was removed from the cluster"))
+        }
     }
 
     /// Records that a session has opened, and returns when it should first ask for the members.
     pub fn welcomed(&mut self, cluster_id: u64, now: Instant) -> Option<Instant> {
         self.refusals.clear();
-        if self.cluster_id.replace(cluster_id).is_some_and(|id| id != cluster_id) {
-            self.source = None;
-            self.once_listed.clear();
-            self.prefers_listed = false;
-            self.arrange(Vec::new());
-        }
+        self.source.take_if(|_| cluster_id != self.cluster_id);
+        self.cluster_id = cluster_id;
         let first = *self.first_list_at.get_or_insert(now + FIRST_LIST_DELAY);
-        self.follows.then(|| match &self.source {
+        (self.follows != Some(false)).then(|| match &self.source {
             Some((address, at)) if *address == self.current => *at + LIST_INTERVAL,
             _ => first,
         })
@@ -201,49 +198,46 @@ impl Route {
 
     /// Takes the member list that the current member has given.
     pub fn learn(&mut self, members: &[Member], now: Instant) {
-        let listed = self.usable(members);
-        self.source = Some((self.current.clone(), now));
-        self.once_listed.extend(self.own.iter().filter(|each| listed.contains(each)).cloned());
-        self.prefers_listed =
-            !self.is_at_own() || (self.prefers_listed && listed.contains(&self.current));
-        self.arrange(listed);
-    }
-
-    fn usable(&self, members: &[Member]) -> Vec<Address> {
         let voters = members.iter().filter(|member| !member.is_learner);
-        let mut urls: Vec<_> =
-            voters.flat_map(|member| member.native_urls.iter().enumerate()).collect();
-        urls.sort_by_key(|(rank, _)| *rank);
-        let is_local = is_loopback(&self.current);
-        // Without encryption, a tunnel that ends on this machine may be what protects the password.
-        let is_allowed = |address: &Address| match is_loopback(address) {
-            true => is_local,
-            false => !is_local || self.is_encrypted,
-        };
-        let mut seen = HashSet::new();
-        let addresses = urls.into_iter().filter_map(|(_, url)| dialable(url)).filter(is_allowed);
-        addresses.filter(|each| seen.insert(each.clone())).take(LISTED_MAX).collect()
+        let mut listed = addresses(voters.clone());
+        self.source = Some((self.current.clone(), now));
+        self.voters.values_mut().chain(self.own_listed.values_mut()).for_each(|is| *is = false);
+        self.voters.extend(voters.map(|member| (member.id, true)));
+        self.own_listed.remove(&self.current);
+        for each in self.own.iter().filter(|each| listed.contains(each)) {
+            self.own_listed.insert(each.clone(), true);
+            self.follows = self.follows.or((!is_loopback(each)).then_some(true));
+        }
+        listed.retain(|each| {
+            self.learns_loopback || self.follows == Some(true) && !is_loopback(each)
+        });
+        self.arrange(&listed);
     }
 
-    /// Divides the listed and own addresses into preferred ones and spares.
-    fn arrange(&mut self, listed: Vec<Address>) {
-        let is_retired = |each: &Address| {
-            self.once_listed.contains(each) && !listed.contains(each) && *each != self.current
+    /// Divides the learned and own addresses into preferred ones and spares.
+    fn arrange(&mut self, learned: &[Address]) {
+        self.prefers_learned = !self.own.contains(&self.current)
+            || (self.prefers_learned && learned.contains(&self.current));
+        self.preferred = match self.prefers_learned {
+            true if learned.is_empty() => vec![self.current.clone()],
+            true => learned.to_vec(),
+            false => self.own.iter().filter(|each| self.trusts(each)).cloned().collect(),
         };
-        self.preferred = match self.prefers_listed {
-            true => listed.clone(),
-            false => self.own.iter().filter(|each| !is_retired(each)).cloned().collect(),
-        };
-        if self.preferred.is_empty() {
-            self.preferred = self.own.clone();
-        }
-        let all = listed.iter().chain(self.own.iter().filter(|each| !listed.contains(each)));
+        let all = learned.iter().chain(self.own.iter().filter(|each| !learned.contains(each)));
         self.spares = all.filter(|each| !self.preferred.contains(each)).cloned().collect();
         self.position = self.index_of_current().unwrap_or(self.preferred.len() - 1);
-        self.tried = 0;
-        self.spares_tried = 0;
-        self.away_until.retain(|each, _| listed.contains(each) || self.own.contains(each));
+        (self.tried, self.spares_tried) = (0, 0);
+        self.away_until.retain(|each, _| learned.contains(each) || self.own.contains(each));
     }
+}
+
+/// Returns the first address of every member, then the second, and so on.
+fn addresses<'a>(members: impl Iterator<Item = &'a Member>) -> Vec<Address> {
+    let mut urls: Vec<_> = members.flat_map(|each| each.native_urls.iter().enumerate()).collect();
+    urls.sort_by_key(|(rank, _)| *rank);
+    let mut seen = HashSet::new();
+    let addresses = urls.into_iter().filter_map(|(_, url)| dialable(url));
+    addresses.filter(|each| seen.insert(each.clone())).take(LISTED_MAX).collect()
 }
 
 /// Returns the address of an advertised URL, if it is `tcp://host:port` and names a machine.

@@ -8,7 +8,7 @@ use crate::link::Dialogue;
 use crate::messages::{ClientHello, Welcome};
 use crate::options::Options;
 use crate::request::encode;
-use crate::route::{Address, Candidate};
+use crate::route::{Address, Route};
 use crate::session::Connection;
 use crate::zmtp::Broken;
 use std::collections::VecDeque;
@@ -22,9 +22,9 @@ pub(crate) struct Search {
     /// The number of the session's connection, for which the search runs.
     origin: u64,
     /// The endpoints that have not been greeted yet.
-    candidates: VecDeque<Candidate>,
-    /// The cluster id that the endpoint being greeted must show.
-    cluster_id: Option<u64>,
+    candidates: VecDeque<Address>,
+    /// The session's route when the search began.
+    route: Route,
     connection: Option<Connection>,
     connections: u64,
     outbox: Vec<Vec<u8>>,
@@ -37,10 +37,10 @@ pub(crate) struct Search {
 impl Search {
     pub fn new(options: Options) -> Self {
         Self {
+            route: Route::new(&options),
             options,
             origin: 0,
             candidates: VecDeque::new(),
-            cluster_id: None,
             connection: None,
             connections: 0,
             outbox: Vec::new(),
@@ -50,10 +50,11 @@ impl Search {
     }
 
     /// Starts a search, unless one is running.
-    pub fn begin(&mut self, origin: u64, candidates: Vec<Candidate>, now: Instant) {
+    pub fn begin(&mut self, origin: u64, route: Route, now: Instant) {
         if self.connection.is_none() {
             self.origin = origin;
-            self.candidates = candidates.into();
+            self.candidates = route.others().into();
+            self.route = route;
             self.go_on(now);
         }
     }
@@ -65,10 +66,9 @@ impl Search {
     }
 
     fn go_on(&mut self, now: Instant) {
-        let Some((endpoint, cluster_id)) = self.candidates.pop_front() else {
+        let Some(endpoint) = self.candidates.pop_front() else {
             return self.end();
         };
-        self.cluster_id = self.options.cluster_id.or(cluster_id);
         self.connections += 1;
         self.connection = Some(Connection { number: self.connections, endpoint });
         let hello = ClientHello { client: self.options.agent(), ..Default::default() };
@@ -84,8 +84,10 @@ impl Search {
 
     fn is_better(&self, frame: &[u8]) -> bool {
         let frame = Frame::unpack(frame).ok().filter(|frame| frame.kind == kind::WELCOME);
-        frame.and_then(|frame| frame.expect::<Welcome>().ok()).is_some_and(|welcome| {
-            self.cluster_id.is_none_or(|id| id == welcome.cluster_id)
+        let welcome = frame.and_then(|frame| frame.expect::<Welcome>().ok());
+        welcome.zip(self.connection.as_ref()).is_some_and(|(welcome, connection)| {
+            self.options.cluster_id.is_none_or(|id| id == welcome.cluster_id)
+                && self.route.objection(&connection.endpoint, &welcome).is_none()
                 && !welcome.features.iter().any(|each| each == LEADERLESS)
         })
     }

@@ -38,7 +38,7 @@ use crate::link::Dialogue;
 use crate::messages::{ClientHello, ErrorBody, GoAway, Reason, Welcome};
 use crate::options::{Options, jitter};
 use crate::request::encode;
-use crate::route::{Address, Candidate, Route};
+use crate::route::{Address, Route};
 use crate::zmtp::Broken;
 use fence::Fence;
 use listing::Listing;
@@ -87,9 +87,9 @@ pub(crate) struct Session {
     pub connection: Option<Connection>,
     /// Frames to send on the connection, in order.
     pub outbox: Vec<Vec<u8>>,
-    /// The number of the connection whose member has reported that it has no leader, and the members to ask instead,
+    /// The number of the connection whose member has reported that it has no leader, and the route at that time,
     /// until the driver starts a search.
-    pub redirected: Option<(u64, Vec<Candidate>)>,
+    pub redirected: Option<(u64, Route)>,
     route: Route,
     listing: Listing,
     /// Whether HELLO has left out the token, because the member has yet to show that it belongs to the cluster.
@@ -202,7 +202,7 @@ impl Session {
             kind::PING => self.outbox.push(pack(kind::PONG, frame.id, &[])),
             kind::GOAWAY => self.sent_away(frame.expect()?, now),
             kind::REDIRECT if frame.id == 0 => {
-                self.redirected = Some((self.connections, self.route.others()));
+                self.redirected = Some((self.connections, self.route.clone()));
             }
             // Ignore frame types from newer protocol versions.
             _ => {}
@@ -211,9 +211,8 @@ impl Session {
     }
 
     fn welcomed(&mut self, welcome: Welcome, now: Instant) {
-        if let Some(own) = self.route.mismatch(welcome.cluster_id) {
-            let (member, other) = (self.member(), welcome.cluster_id);
-            let detail = format!("{member}: it belongs to cluster {other:x}, not {own:x}");
+        if let Some(reason) = self.route.objection(&self.member().into(), &welcome) {
+            let detail = format!("{}: {reason}", self.member());
             return self.end_connection(Error::disconnected(detail), now, Duration::ZERO, true);
         }
         if self.options.cluster_id.is_some_and(|id| id != welcome.cluster_id) {
@@ -311,7 +310,7 @@ impl Session {
         let endpoint = self.route.pick(now);
         self.connection = Some(Connection { number: self.connections, endpoint });
         self.state = State::Connecting;
-        self.withholds_token = !self.route.is_at_own() && !self.login.token().is_empty();
+        self.withholds_token = !self.route.is_at_trusted() && !self.login.token().is_empty();
         self.outbox.clear();
         self.greet(now);
     }
@@ -332,7 +331,7 @@ impl Session {
             return;
         }
         // A spare gets one attempt in several rounds, so trying one key each time could outlast a lease.
-        if reason.has_other_keys && !self.route.is_at_own() {
+        if reason.has_other_keys && !self.route.is_at_trusted() {
             return self.connect(now);
         }
         let error = Error::disconnected(format!("{}: {}", self.member(), reason.text));

@@ -287,7 +287,8 @@ fn a_member_is_left_for_unavailable_errors_or_a_timeout_unless_a_key_is_hidden()
             scene.pass(1000);
             for _ in 0..refusals {
                 let id = scene.sent()[0].1;
-                let error = ErrorBody { text: reason.text().into(), code: 14, ..Default::default() };
+                let error =
+                    ErrorBody { text: reason.text().into(), code: 14, ..Default::default() };
                 scene.say(kind::ERR, id, error);
                 scene.pass(100);
             }

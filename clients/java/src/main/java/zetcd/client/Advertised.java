@@ -12,16 +12,13 @@ final class Advertised {
 
     private Advertised() {}
 
-    /** Returns the first URL of every voting member, then the second, and so on, of a list that came from source. */
-    static List<String> usable(List<Member> members, String source, boolean isEncrypted) {
-        List<List<String>> voters = members.stream().filter(each -> !each.isLearner()).map(Member::nativeUrls).toList();
-        boolean isLocal = isLoopback(source);
+    /** Returns the first URL of every member, then the second, and so on. */
+    static List<String> urls(List<Member> members) {
+        List<List<String>> voters = members.stream().map(Member::nativeUrls).toList();
         return IntStream.range(0, voters.stream().mapToInt(List::size).max().orElse(0))
                 .boxed()
                 .flatMap(rank -> voters.stream().filter(urls -> rank < urls.size()).map(urls -> urls.get(rank)))
                 .filter(Advertised::isDialable)
-                // Without encryption, a tunnel that ends on this machine may be what protects the password.
-                .filter(url -> isLoopback(url) ? isLocal : !isLocal || isEncrypted)
                 .distinct()
                 .limit(URLS_MAX)
                 .toList();
@@ -41,7 +38,7 @@ final class Advertised {
         }
     }
 
-    private static boolean isLoopback(String url) {
+    static boolean isLoopback(String url) {
         return host(url).equalsIgnoreCase("localhost") || hasAddress(url, InetAddress::isLoopbackAddress);
     }
 

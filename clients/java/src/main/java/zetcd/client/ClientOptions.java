@@ -24,7 +24,7 @@ import java.util.regex.Pattern;
  * @param keyFiles the key files, or null for none; they are read before each connection and override {@code curve}
  * @param logger the logger for client events, or null to disable logging; it is called on the client's thread
  * @param follow whether the client learns the members' advertised URLs, and turns to them when none of its endpoints
- * serves; by default, it does so if it has several endpoints
+ * serves; if null, it does so if it has several endpoints, and the members advertise one of them that is not loopback
  */
 public record ClientOptions(
         List<String> endpoints,
@@ -39,7 +39,7 @@ public record ClientOptions(
         Executor executor,
         KeyFiles keyFiles,
         System.Logger logger,
-        boolean follow) {
+        Boolean follow) {
     private static final int DEFAULT_PORT = 2382;
     private static final Duration TIMEOUT_MAX = Duration.ofMillis(0xffffffffL);
     private static final Pattern ENDPOINT =
@@ -47,7 +47,7 @@ public record ClientOptions(
 
     /** Validates the options. */
     public ClientOptions {
-        endpoints = normalized(endpoints);
+        endpoints = endpoints.stream().map(ClientOptions::endpoint).distinct().toList();
         if (endpoints.isEmpty()) {
             throw new IllegalArgumentException("endpoints: at least one is needed");
         }
@@ -65,12 +65,12 @@ public record ClientOptions(
         }
     }
 
-    /** Creates options that follow the membership if there are several endpoints. */
+    /** Creates options that leave it to the member list whether the client follows the membership. */
     public ClientOptions(List<String> endpoints, Duration timeout, Duration connectTimeout, String user,
             String password, CurveKeys curve, String clientName, int callsMax, int answerBytesMax, Executor executor,
             KeyFiles keyFiles, System.Logger logger) {
         this(endpoints, timeout, connectTimeout, user, password, curve, clientName, callsMax, answerBytesMax, executor,
-                keyFiles, logger, normalized(endpoints).size() > 1);
+                keyFiles, logger, null);
     }
 
     /** Creates options without key files or a logger. */
@@ -91,10 +91,6 @@ public record ClientOptions(
             throw new IllegalArgumentException(name + ": " + value + " is not in 1 ns..49 days");
         }
         return value;
-    }
-
-    private static List<String> normalized(List<String> endpoints) {
-        return endpoints.stream().map(ClientOptions::endpoint).distinct().toList();
     }
 
     static String endpoint(String text) {

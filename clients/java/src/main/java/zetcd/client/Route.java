@@ -3,14 +3,13 @@ package zetcd.client;
 import java.util.ArrayList;
 import java.util.Collections;
 import java.util.HashMap;
-import java.util.HashSet;
 import java.util.List;
 import java.util.Map;
-import java.util.Set;
 import java.util.concurrent.TimeUnit;
 import java.util.random.RandomGenerator;
 import java.util.stream.Stream;
 import zetcd.messages.Member;
+import zetcd.messages.Welcome;
 
 /**
  * Decides which member to connect to next, and when, and follows the cluster to new addresses. See "Following the
@@ -23,18 +22,23 @@ final class Route {
     private static final Pause PAUSE = new Pause(50, 1000);
 
     private final List<String> own;
-    private final boolean follows;
+    private final boolean asks;
+    private final boolean isForced;
     private final boolean isEncrypted;
     private final RandomGenerator random;
-    /** The id in the last WELCOME from an own URL. */
+    /** Whether a list has shown that the client shares the members' view of the network. */
+    private boolean sharesView;
+    /** The id of the last session's cluster. */
     private long clusterId;
+    /** Whether each member that has been a voter is one in the last list. */
+    private final Map<Long, Boolean> voters = new HashMap<>();
     private long firstListAt = Session.NEVER;
     /** The URL that gave the last list, or null. */
     private String source;
     private long listedAt;
-    /** The own URLs that have been in a list. */
-    private final Set<String> onceListed = new HashSet<>();
-    private boolean prefersListed;
+    /** Whether each own URL that has been listed still is. One that is not is retired. */
+    private final Map<String, Boolean> ownListed = new HashMap<>();
+    private boolean prefersLearned;
     /** Never empty. */
     private List<String> preferred;
     private List<String> spares = List.of();
@@ -53,7 +57,8 @@ final class Route {
 
     Route(ClientOptions options, RandomGenerator random) {
         this.own = options.endpoints();
-        this.follows = options.follow();
+        this.isForced = Boolean.TRUE.equals(options.follow());
+        this.asks = isForced || options.follow() == null && own.size() > 1;
         this.isEncrypted = options.curve() != null || options.keyFiles() != null;
         this.random = random;
         this.preferred = own;
@@ -66,10 +71,6 @@ final class Route {
 
     boolean hasOthers() {
         return preferred.size() + spares.size() > 1;
-    }
-
-    boolean isAtOwn() {
-        return own.contains(current);
     }
 
     boolean isAtSpare() {
@@ -162,7 +163,7 @@ final class Route {
         position = isAtSpare() ? position : preferred.indexOf(endpoint);
     }
 
-    /** A round has only one spare, because behind a tunnel the advertised URLs are black holes. */
+    /** A round has only one spare, because waiting for many dead addresses could outlast a lease. */
     private void advance() {
         if (tried >= preferred.size() && !spares.isEmpty()) {
             current = spares.get(nextSpare);
@@ -177,47 +178,53 @@ final class Route {
 
     // --- checking and learning ----------------------------------------------------------------
 
-    long clusterId() {
-        return clusterId;
+    /** Returns whether a URL needs no check, because it is the client's own and is not retired. */
+    boolean trusts(String endpoint) {
+        return own.contains(endpoint) && ownListed.getOrDefault(endpoint, true);
     }
 
-    /** Returns whether a URL that has shown the given cluster id may get a token, a password or a request. */
-    boolean trusts(String endpoint, long shownId) {
-        return shownId == clusterId || own.contains(endpoint);
+    /** Returns why a URL that has sent this WELCOME must get no token, password or request, or null if it may. */
+    String objection(String endpoint, Welcome welcome) {
+        if (isEncrypted || trusts(endpoint)) {
+            return null;
+        } else if (welcome.clusterId() != clusterId) {
+            return "it belongs to cluster %x, not %x".formatted(welcome.clusterId(), clusterId);
+        }
+        long member = welcome.memberId();
+        return voters.getOrDefault(member, true) ? null : "member %x was removed from the cluster".formatted(member);
     }
 
     /** Records that a session has opened, and returns when it should first ask for the members. */
     long welcomed(long shownId, long now) {
         refusals.clear();
-        if (shownId != clusterId) {
-            clusterId = shownId;
-            source = null;
-            onceListed.clear();
-            prefersListed = false;
-            arrange(List.of());
-        }
+        source = shownId == clusterId ? source : null;
+        clusterId = shownId;
         firstListAt = Math.min(firstListAt, now + FIRST_LIST_DELAY);
-        return !follows ? Session.NEVER : current.equals(source) ? listedAt + LIST_INTERVAL : firstListAt;
+        return !asks ? Session.NEVER : current.equals(source) ? listedAt + LIST_INTERVAL : firstListAt;
     }
 
     /** Takes the member list that the current member has given. */
     void learn(List<Member> members, long now) {
-        List<String> listed = Advertised.usable(members, current, isEncrypted);
+        List<Member> voting = members.stream().filter(each -> !each.isLearner()).toList();
+        List<String> listed = Advertised.urls(voting);
         source = current;
         listedAt = now;
-        own.stream().filter(listed::contains).forEach(onceListed::add);
-        prefersListed = !isAtOwn() || prefersListed && listed.contains(current);
-        arrange(listed);
+        voters.replaceAll((_, _) -> false);
+        voting.forEach(each -> voters.put(each.id(), true));
+        ownListed.replaceAll((_, _) -> false);
+        ownListed.remove(current);
+        own.stream().filter(listed::contains).forEach(each -> ownListed.put(each, true));
+        List<String> remote = listed.stream().filter(each -> !Advertised.isLoopback(each)).toList();
+        sharesView |= !Collections.disjoint(own, remote);
+        arrange(isForced ? listed : sharesView ? remote : List.of());
     }
 
-    /** Divides the listed and own URLs into preferred ones and spares. */
-    private void arrange(List<String> listed) {
-        List<String> unretired = own.stream()
-                .filter(each -> !onceListed.contains(each) || listed.contains(each) || each.equals(current))
-                .toList();
-        List<String> best = prefersListed ? listed : unretired;
-        preferred = best.isEmpty() ? own : best;
-        List<String> all = Stream.concat(listed.stream(), own.stream()).distinct().toList();
+    /** Divides the learned and own URLs into preferred ones and spares. */
+    private void arrange(List<String> learned) {
+        prefersLearned = !own.contains(current) || prefersLearned && learned.contains(current);
+        List<String> best = prefersLearned ? learned : own.stream().filter(this::trusts).toList();
+        preferred = best.isEmpty() ? List.of(current) : best;
+        List<String> all = Stream.concat(learned.stream(), own.stream()).distinct().toList();
         spares = all.stream().filter(each -> !preferred.contains(each)).toList();
         position = preferred.size() - 1;
         moveTo(current);

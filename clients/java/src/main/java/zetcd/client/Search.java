@@ -42,7 +42,7 @@ final class Search implements AutoCloseable {
         scout.execute((visitor, begun) -> visitor.visit(endpoint, begun, welcome -> loop.execute((session, now) -> {
             if (welcome != null
                     && !welcome.features().contains(LEADERLESS)
-                    && session.route.trusts(endpoint, welcome.clusterId())) {
+                    && session.route.objection(endpoint, welcome) == null) {
                 isRunning = false;
                 session.moveTo(endpoint, origin, now);
             } else {

@@ -166,10 +166,8 @@ final class Session {
         if (state != State.CONNECTING) {
             return;
         }
-        if (!route.trusts(route.endpoint(), welcome.clusterId())) {
-            String detail = "%s: it belongs to cluster %x, not %x"
-                    .formatted(route.endpoint(), welcome.clusterId(), route.clusterId());
-            end(new NotConnectedException(detail), now, true);
+        if (route.objection(route.endpoint(), welcome) instanceof String reason) {
+            end(new NotConnectedException(route.endpoint() + ": " + reason), now, true);
             return;
         }
         if (withholdsToken) {
@@ -301,7 +299,7 @@ final class Session {
     private void connect() {
         connection = new Connection(++connectionsCount, route.endpoint());
         outbox.clear();
-        withholdsToken = !route.isAtOwn() && !login.token.isEmpty();
+        withholdsToken = !route.trusts(route.endpoint()) && !login.token.isEmpty();
         greet();
     }
 
@@ -326,7 +324,7 @@ final class Session {
             return;
         }
         // A spare gets one attempt in several rounds, so trying one key each time could outlast a lease.
-        if (loss.hasOtherKeys() && !route.isAtOwn()) {
+        if (loss.hasOtherKeys() && !route.trusts(route.endpoint())) {
             connectFrom(now, now);
             return;
         }

@@ -19,7 +19,7 @@ final class Gateway implements AutoCloseable {
         void take(Frame frame, Consumer<byte[]> answer);
     }
 
-    private static final Welcome WELCOME =
+    static final Welcome WELCOME =
             new Welcome(0, List.of(), 1, 1, "test", 1, "0", 1 << 20, 128, 4096, 2000, 6000);
 
     /** The fence secret to use for new sessions. */
