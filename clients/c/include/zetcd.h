@@ -184,8 +184,8 @@ enum zetcd_log_level { ZETCD_LOG_INFO, ZETCD_LOG_WARNING };
 typedef void zetcd_log(void *context, enum zetcd_log_level level, const char *line);
 
 /**
- * Set the callback that logs connections, fences, lost leases and failed lock releases. Leases created after this call
- * also use the callback. Pass NULL to disable logging.
+ * Set the callback that logs connections, fences, lost leases, failed lock releases and foreign keys that block a lock.
+ * Leases created after this call also use the callback. Pass NULL to disable logging.
  */
 ZETCD_API void zetcd_set_log(zetcd *client, zetcd_log *function, void *context);
 

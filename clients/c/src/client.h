@@ -30,6 +30,8 @@ enum {
     CODE_FAILED_PRECONDITION = 9,
     CODE_UNAVAILABLE = 14
 };
+
+enum { BLOCKED_NAMES_MAX = 127 };
 enum { ID_BUCKETS = 1024, FENCE_SECRET_BYTES_MAX = 64 };
 constexpr int64_t FAR = INT64_MAX;
 
@@ -247,6 +249,8 @@ struct zetcd {
     /** Watches that have updates and whose ready callback has not been invoked yet. */
     zetcd_watch *woken;
     cleaner *cleaners;
+    /** Hashes of the names of locks whose foreign keys have been reported. Each has one place, which it may lose. */
+    uint64_t blocked_names[BLOCKED_NAMES_MAX];
 
     /** Expiry time of the session state timer, and lower bounds on the next call deadline and the next retry time. */
     int64_t timer_at;

@@ -143,6 +143,27 @@ static bool is_same(zetcd_bytes one, zetcd_bytes other)
     return one.size == other.size && (one.size == 0 || memcmp(one.data, other.data, one.size) == 0);
 }
 
+/** Warn once for each name if the key ahead is no contender's. It still counts, because etcd's recipes count it too. */
+static void warn_if_foreign(const contender *self, const zetcd_key_value *ahead)
+{
+    char id[ZETCD_LOCK_KEY_EXTRA];
+    size_t skipped = self->prefix.size;
+    snprintf(id, sizeof(id), "%" PRIx64, (uint64_t)ahead->lease);
+    if (ahead->key.size < skipped ||
+        is_same((zetcd_bytes){ahead->key.data + skipped, ahead->key.size - skipped}, zetcd_text(id)))
+        return;
+    uint64_t hash = 1;
+    for (size_t i = 0; i < skipped; i++)
+        hash = hash * 257 + (uint8_t)self->prefix.data[i];
+    uint64_t *reported = &self->client->blocked_names[hash % BLOCKED_NAMES_MAX];
+    if (*reported != hash)
+        log_event(self->client, ZETCD_LOG_WARNING,
+            "lock or election blocked by a key that belongs to no contender: name=%.*s key=%s; "
+            "choose a name that has no other keys below it, or delete that key",
+            (int)skipped - 1, self->prefix.data, ahead->key.data);
+    *reported = hash;
+}
+
 static int fail_taken(zetcd_error *error, bool is_lost)
 {
     if (is_lost)
@@ -177,6 +198,7 @@ static int enqueue(const contender *self, zetcd_bytes value, key_state *key, boo
     } else {
         key->revision = response->succeeded ? response->header.revision : found[0]->kvs[0].create_revision;
         *is_first = found[1]->kvs[0].create_revision == key->revision;
+        warn_if_foreign(self, &found[1]->kvs[0]);
         bool is_said = response->succeeded || is_same(found[0]->kvs[0].value, value);
         if (!is_said && !write_value(self, key->revision, value, error) && error->number == 0)
             fail_taken(error, true);
@@ -233,6 +255,8 @@ static int wait_turn(const contender *self, int64_t revision, int64_t until, zet
         if (zetcd_call_range(self->client, &older, &found, error) != 0)
             return error->number;
         bool is_first = found->kvs_count == 0;
+        if (!is_first)
+            warn_if_foreign(self, &found->kvs[0]);
         deletion.key = is_first ? self->key : found->kvs[0].key;
         bool is_deleted = !is_first && wait_event(self, deletion, found->header.revision, until, error);
         zetcd_free(found);

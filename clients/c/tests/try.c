@@ -91,6 +91,36 @@ static void try_lock(zetcd *client, zetcd *other)
     zetcd_lease_end(client, one, &error);
 }
 
+static void count_foreign_keys(void *counts, enum zetcd_log_level, const char *line)
+{
+    if (strstr(line, "name=/libzetcd/foreign ") != nullptr)
+        ((int *)counts)[strstr(line, "key=/libzetcd/foreign/host-1;") != nullptr]++;
+}
+
+static void try_foreign_key(zetcd *client)
+{
+    zetcd_error error = {};
+    int64_t token = 0;
+    int counts[2] = {};
+    zetcd_bytes name = zetcd_text("/libzetcd/foreign"), key = zetcd_text("/libzetcd/foreign/host-1");
+    zetcd_lease *one = zetcd_lease_keep(client, 600, &error), *two = zetcd_lease_keep(client, 600, &error);
+    check(one != nullptr && two != nullptr, "leases", &error);
+    if (one == nullptr || two == nullptr)
+        return;
+    zetcd_set_log(client, count_foreign_keys, counts);
+    zetcd_lock(client, one, name, -1, &token, &error);
+    zetcd_lock(client, two, name, 50, &token, &error);
+    zetcd_put(client, key, zetcd_text("ready"), &error);
+    for (int i = 0; i < 2; i++)
+        zetcd_lock(client, two, name, 50, &token, &error);
+    check(counts[0] == 0 && counts[1] == 1, "one warning about a key of no contender", &error);
+    zetcd_lease_end(client, one, &error);
+    check(zetcd_lock(client, two, name, 0, &token, &error) == ZETCD_ERROR_DEADLINE_EXCEEDED, "lock behind it", &error);
+    zetcd_set_log(client, nullptr, nullptr);
+    zetcd_delete(client, key, nullptr, &error);
+    zetcd_lease_end(client, two, &error);
+}
+
 static bool is_owner(zetcd *client, const zetcd_lease *lease, zetcd_bytes name, int64_t token)
 {
     char room[64];
@@ -152,6 +182,7 @@ int main(int count, char **arguments)
         try_keys(client);
         try_watch(client, other);
         try_lock(client, other);
+        try_foreign_key(client);
         try_release(client, endpoints);
     }
     zetcd_close(client);

@@ -13,11 +13,13 @@ use crate::messages::{
     TxnRequest, TxnResponse, WatchFilter,
 };
 use crate::request::prefix_range;
-use std::sync::{Arc, OnceLock};
+use std::collections::BTreeSet;
+use std::sync::{Arc, Mutex, OnceLock, PoisonError};
 use tokio::time::timeout_at;
 
 /// Number of times a transaction with an unknown outcome is attempted before the error is returned.
 const ATTEMPTS: usize = 3;
+const WARNED_NAMES_MAX: usize = 1024;
 
 /// A contender's place in the queue. Dropping it deletes the contender's key in the background.
 #[derive(Debug)]
@@ -65,8 +67,29 @@ async fn while_alive<T>(lease: &Lease, attempt: impl Future<Output = Result<T>>)
     result.and_then(|owned| if lease.is_lost() { Err(Error::lease_lost()) } else { Ok(owned) })
 }
 
+fn contender_key(name: &[u8], lease: i64) -> Vec<u8> {
+    [name, format!("/{lease:x}").as_bytes()].concat()
+}
+
+/// Warns once for each name if the key ahead is no contender's. It still counts, because etcd's recipes count it too.
+fn warn_if_foreign(name: &[u8], ahead: &KeyValue) {
+    static WARNED: Mutex<BTreeSet<Vec<u8>>> = Mutex::new(BTreeSet::new());
+    if ahead.key == contender_key(name, ahead.lease) {
+        return;
+    }
+    let mut warned = WARNED.lock().unwrap_or_else(PoisonError::into_inner);
+    if warned.len() < WARNED_NAMES_MAX && warned.insert(name.to_vec()) {
+        log::warn!(
+            "lock or election blocked by a key that belongs to no contender: name=\"{}\" key=\"{}\"; \
+             choose a name that has no other keys below it, or delete that key",
+            name.escape_ascii(),
+            ahead.key.escape_ascii()
+        );
+    }
+}
+
 fn claim(lease: &Lease, name: &[u8]) -> Claim {
-    let key = [name, format!("/{:x}", lease.id()).as_bytes()].concat();
+    let key = contender_key(name, lease.id());
     Claim { client: lease.client().clone(), life: Arc::clone(lease.life()), key }
 }
 
@@ -159,11 +182,12 @@ impl Place {
         let own = if response.succeeded { None } else { Some(first(response.responses.first())?) };
         self.revision =
             Some(own.as_ref().map_or(response.header.revision, |own| own.create_revision));
-        let is_first = first(response.responses.get(1))?.create_revision == self.token();
+        let oldest = first(response.responses.get(1))?;
+        warn_if_foreign(name, &oldest);
         if own.is_some_and(|own| own.value != value) {
             self.say(value).await?;
         }
-        Ok(is_first)
+        Ok(oldest.create_revision == self.token())
     }
 
     /// Waits until all earlier contenders have left the queue.
@@ -179,6 +203,7 @@ impl Place {
             let Some(older) = found.kvs.into_iter().next() else {
                 break;
             };
+            warn_if_foreign(name, &older);
             let watch = client.watch(older.key).from_revision(found.header.revision + 1);
             let mut events = watch.without(WatchFilter::NoPut).await?.events();
             match events.next().await.transpose() {

@@ -4,6 +4,7 @@
 //! Set `ZETCD_ENDPOINTS` to use different members. With the `curve` feature, set `ZETCD_MEMBER_KEYS` to the path of
 //! a file containing their public keys.
 
+use std::sync::Mutex;
 use std::time::Duration;
 use zetcd::compare::{create_revision, value};
 use zetcd::messages::{EventType, PutRequest, RangeRequest};
@@ -105,6 +106,42 @@ async fn a_lock_has_one_owner_and_its_token_grows() -> Result<()> {
     drop(third);
     while contenders.clone().await?.count > 1 {}
     next.release().await?;
+    one.revoke().await?;
+    other.revoke().await
+}
+
+struct Lines(Mutex<Vec<String>>);
+
+impl log::Log for Lines {
+    fn enabled(&self, _: &log::Metadata<'_>) -> bool {
+        true
+    }
+
+    fn log(&self, record: &log::Record<'_>) {
+        self.0.lock().expect("the lines").push(record.args().to_string());
+    }
+
+    fn flush(&self) {}
+}
+
+#[tokio::test]
+#[ignore = "needs a cluster"]
+async fn a_key_of_no_contender_blocks_a_lock_and_is_named_once() -> Result<()> {
+    static LINES: Lines = Lines(Mutex::new(Vec::new()));
+    log::set_logger(&LINES).expect("the only logger");
+    log::set_max_level(log::LevelFilter::Warn);
+    let (client, name) = (client(), unique("foreign"));
+    let (one, other) = (client.lease(TTL).await?, client.lease(TTL).await?);
+    let lock = one.lock(&name).await?;
+    assert!(other.try_lock(&name).await?.is_none());
+    client.put(format!("{name}/host-1"), "ready").lease(one.id()).await?;
+    lock.release().await?;
+    for _ in 0..2 {
+        assert!(other.try_lock(&name).await?.is_none());
+    }
+    let mut lines = LINES.0.lock().expect("the lines").clone();
+    lines.retain(|line| line.contains(&name));
+    assert!(lines.len() == 1 && lines[0].contains("/host-1"), "{lines:?}");
     one.revoke().await?;
     other.revoke().await
 }

@@ -174,7 +174,9 @@ final class Attempt {
     private void enqueued(TxnResponse answer) {
         KeyValue own = answer.succeeded() ? null : first(answer, 0);
         revision = own == null ? answer.header().revision() : own.createRevision();
-        boolean isFirst = first(answer, 1).createRevision() == revision;
+        KeyValue oldest = first(answer, 1);
+        contest.warnIfForeign(oldest);
+        boolean isFirst = oldest.createRevision() == revision;
         Runnable next = isFirst ? this::own : waits ? this::waitForTurn : this::giveWay;
         if (own == null || own.value().equals(value)) {
             next.run();
@@ -210,6 +212,7 @@ final class Attempt {
                 then(client.ask(Requests.get(contest.key), RangeResponse.class), this::checkOwnKey);
                 return;
             }
+            contest.warnIfForeign(found.kvs().getFirst());
             WatchCreateRequest deletion = Requests.watch(found.kvs().getFirst().key())
                     .withStartRevision(found.header().revision() + 1)
                     .withFilters(List.of(WatchFilter.NOPUT));

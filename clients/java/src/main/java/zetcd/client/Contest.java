@@ -8,6 +8,7 @@ import java.util.function.Function;
 import zetcd.messages.Bytes;
 import zetcd.messages.Compare;
 import zetcd.messages.ErrorKind;
+import zetcd.messages.KeyValue;
 import zetcd.messages.PutRequest;
 import zetcd.messages.RangeRequest;
 import zetcd.messages.SortOrder;
@@ -36,7 +37,11 @@ final class Contest {
         this.client = client;
         this.lease = lease;
         this.name = name;
-        this.key = prefix(name).plus(Bytes.of(Long.toHexString(lease.id())));
+        this.key = keyOf(lease.id());
+    }
+
+    private Bytes keyOf(long leaseId) {
+        return prefix(name).plus(Bytes.of(Long.toHexString(leaseId)));
     }
 
     static Bytes prefix(Bytes name) {
@@ -138,6 +143,18 @@ final class Contest {
                     + " write `if (lock.isHeld() && await(client.get(lock.key())).count() == 0) { lock.close(); }`"
                     + " and then `if (lock.isHeld() || await(lock.tryAcquire()))`"
                     + " (guard acquire or campaign in the same way)");
+        }
+    }
+
+    /**
+     * Warns once for each name if the key ahead is no contender's. It still counts, because etcd's recipes count it
+     * too. Must be called on the client's thread.
+     */
+    void warnIfForeign(KeyValue ahead) {
+        if (!ahead.key().equals(keyOf(ahead.lease())) && client.loop.blockedNames.put(name.toString(), true) == null) {
+            client.loop.log.warnVisibly("lock or election blocked by a key that belongs to no contender",
+                    "name=" + name + " key=" + ahead.key()
+                    + "; choose a name that has no other keys below it, or delete that key");
         }
     }
 

@@ -1,5 +1,6 @@
 package zetcd.client;
 
+import java.util.Map;
 import java.util.Queue;
 import java.util.concurrent.CompletableFuture;
 import java.util.concurrent.ConcurrentLinkedQueue;
@@ -35,6 +36,8 @@ final class Loop implements AutoCloseable {
      */
     final Executor callbacks;
     final Log log;
+    /** The locks and elections whose foreign keys have been reported. */
+    final Map<String, Boolean> blockedNames = Recent.map();
 
     private final ClientOptions options;
     private final Session session;

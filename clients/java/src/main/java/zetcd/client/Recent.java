@@ -3,7 +3,7 @@ package zetcd.client;
 import java.util.LinkedHashMap;
 import java.util.Map;
 
-/** Makes maps that stay bounded, for hints about members that come and go. */
+/** Makes maps that stay bounded, for hints about members and names that come and go. */
 final class Recent {
     private static final int ENTRIES_MAX = 1024;
 

@@ -84,6 +84,19 @@ class HolderTest {
     }
 
     @Test
+    void aKeyOfNoContenderBlocksALockAndIsNamedOnce() {
+        await(lock.acquire());
+        assertFalse(await(rival.tryAcquire()));
+        await(client.put(NAME + "/host-1", "ready"));
+        lock.close();
+        assertFalse(await(rival.tryAcquire()));
+        assertFalse(await(rival.tryAcquire()));
+        await(client.deletePrefix(NAME));
+        assertEquals(1, warnings().size());
+        assertTrue(warnings().getFirst().contains(NAME + "/host-1"));
+    }
+
+    @Test
     void aLeaderWhoseKeyWasDeletedIsElectedAgain() {
         Election election = lease.election(NAME);
         long token = await(election.campaign("first"));
