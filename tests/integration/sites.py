@@ -15,7 +15,6 @@ from bench.systems.member import MemberProcess
 from tests.integration.cluster import wait_until
 from tests.ports import free_base_port
 from zetcd.client import Client, ClientOptions
-from zetcd.client.curve import CurveOptions
 from zetcd.client.web import TlsOptions
 from zetcd.commands.main import main
 from zetcd.errors import ExitCode, ZetcdError
@@ -71,9 +70,8 @@ class Site:
         return Client(f"https://127.0.0.1:{self.ports[name]}", options=options)
 
     def native_shop(self, name):
-        options = ClientOptions(curve=CurveOptions(server_keys_file="shop/members.pub"), timeout=30)
-        login = {"user": "shop", "password": (self.directory / "shop/password").read_text()}
-        return Client(f"tcp://127.0.0.1:{self.ports[name] + 3}", options=options, **login)
+        endpoint = f"tcp://127.0.0.1:{self.ports[name] + 3}"
+        return Client.from_directory(self.directory / "shop", endpoints=endpoint, timeout=30)
 
     def members(self):
         with self.client("a") as client:

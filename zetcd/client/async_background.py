@@ -24,6 +24,8 @@ class AsyncBackground:
         self._on_end = on_end
         self.owner = OwnerProcess()
         self.is_stopped = False
+        #: For work that the loop and its owner must not do at the same time.
+        self.mutex = asyncio.Lock()
 
     def start(self) -> None:
         self._task = asyncio.create_task(self._loop(), name=self._name)

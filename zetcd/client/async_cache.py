@@ -19,7 +19,7 @@ from typing import TYPE_CHECKING, Final, Self, overload
 from zetcd.client.arguments import as_bytes, check_function
 from zetcd.client.async_background import AsyncBackground
 from zetcd.client.connection import Connection, backoff_delay
-from zetcd.client.log import logger, logging_failure
+from zetcd.client.log import FailureLog, logger, logging_failure
 from zetcd.client.requests import prefix_range
 from zetcd.common.scalars import Revision
 from zetcd.errors import KeyHidden, NotConnected, ZetcdError
@@ -174,14 +174,16 @@ class AsyncPrefixCache(_AcceptsText, Mapping[bytes, bytes]):
 
     async def _keep_current(self) -> None:
         options, failures, rng = self._client.options, 0, random.Random()  # noqa: S311 - jitter
+        log = FailureLog(f"the cache of {self._prefix!r}")
         while self._should_run():
             try:
                 watch = self._watch or await self._connect()
                 failures = 0
+                log.reset()
                 await self._follow(watch)
             except Exception as error:  # noqa: BLE001 - any cause may pass
-                if not failures and self._should_run():
-                    logger().warning("the cache of %r is disconnected: %s", self._prefix, error)
+                if self._should_run():
+                    log.record(error)
                 failures += 1
             finally:
                 self._end_watch()

@@ -9,12 +9,13 @@ from collections.abc import AsyncIterator, Callable, Iterable, Sequence
 from contextlib import suppress
 from typing import Final, Unpack, overload
 
-from zetcd.client.arguments import as_seconds, wrong_type
+from zetcd.client.arguments import as_bytes, as_seconds, wrong_type
 from zetcd.client.async_base import AsyncClientBase
 from zetcd.client.async_update import compare_and_swap
 from zetcd.client.async_users import AsyncUserCalls
 from zetcd.client.async_watch import AsyncWatch, AsyncWatchCalls
 from zetcd.client.options import RENEW_RETRY_SECONDS, RENEW_SHARE
+from zetcd.client.recipe import leader_request
 from zetcd.client.requests import (
     DeleteOptions,
     PutOptions,
@@ -65,6 +66,7 @@ from zetcd.messages.kv import (
     CompactionRequest,
     CompactionResponse,
     DeleteRangeResponse,
+    KeyValue,
     PutResponse,
     PutTTLResponse,
     RangeResponse,
@@ -141,6 +143,23 @@ class AsyncCalls(AsyncWatchCalls, AsyncUserCalls):
     ) -> RangeResponse:
         """Read one key, or a range if ``range_end`` is given."""
         return await self.call(get(key, **options), RangeResponse, timeout)
+
+    @overload
+    async def get_value(
+        self, key: bytes | str, *, timeout: float | None = None
+    ) -> bytes | None: ...
+
+    @overload
+    async def get_value[T](
+        self, key: bytes | str, default: T, *, timeout: float | None = None
+    ) -> bytes | T: ...
+
+    async def get_value[T](
+        self, key: bytes | str, default: T | None = None, *, timeout: float | None = None
+    ) -> bytes | T | None:
+        """Return the value of a key, or ``default`` if it does not exist."""
+        found = await self.get(key, timeout=timeout)
+        return found.kvs[0].value if found.kvs else default
 
     async def get_prefix(
         self, prefix: bytes | str, *, timeout: float | None = None, **options: Unpack[RangeOptions]
@@ -469,6 +488,11 @@ class AsyncCalls(AsyncWatchCalls, AsyncUserCalls):
             ZetcdError: the update failed and nothing was written.
         """
         return await compare_and_swap(self, key, function, self._deadline(timeout))
+
+    async def leader(self, name: bytes | str, *, timeout: float | None = None) -> KeyValue | None:
+        """Return the key and value of the leader of the election ``name``, or None if it has no leader."""
+        found = await self.call(leader_request(as_bytes("name", name)), RangeResponse, timeout)
+        return found.kvs[0] if found.kvs else None
 
     async def cache_prefix(
         self,

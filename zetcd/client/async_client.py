@@ -16,9 +16,10 @@ from __future__ import annotations
 import asyncio
 import time
 from collections.abc import Awaitable, Callable
+from contextlib import AbstractAsyncContextManager
 from typing import cast
 
-from zetcd.client.arguments import wrong_type
+from zetcd.client.arguments import as_bytes, as_seconds, wrong_type
 from zetcd.client.async_calls import AsyncCalls, AsyncTxn
 from zetcd.client.async_watch import AsyncWatch
 from zetcd.client.call import Call, closed_error
@@ -27,6 +28,7 @@ from zetcd.client.requests import Request, Response
 from zetcd.client.watch_stream import WatchStream
 from zetcd.errors import Canceled, InvalidArgument, ZetcdError
 lazy from zetcd.client.async_lead import lead
+lazy from zetcd.client.async_lock import AsyncLock, held_lock
 lazy from zetcd.client.leadership import Candidacy, Leadership
 
 
@@ -85,6 +87,20 @@ class AsyncClient(AsyncCalls):
             self._session.cancel(call, time.monotonic())
             self._flush()
             raise
+
+    def lock(
+        self, name: bytes | str, *, ttl: int = 60, timeout: float | None = None
+    ) -> AbstractAsyncContextManager[AsyncLock]:
+        """Hold the lock ``name`` during an ``async with`` block, with a lease of its own that lasts ``ttl`` seconds.
+
+        The block waits for the lock for up to ``timeout`` seconds, by default without a limit. Each call is a new
+        contender, so a block inside another one for the same name waits too.
+
+        Raises:
+            DeadlineExceeded: the lock did not become available in time.
+            SessionExpired: the lease expired while waiting.
+        """
+        return held_lock(self, as_bytes("name", name), ttl, as_seconds(timeout))
 
     async def lead[T](
         self,

@@ -21,7 +21,7 @@ from zetcd.client.async_clean_up import GracefulTask, clean_up, finish
 from zetcd.client.async_client import AsyncClient
 from zetcd.client.caller import Caller
 from zetcd.client.claims import CLEAN_UP_SECONDS, Claim, Claims, Holding, LeaseClock, is_stale
-from zetcd.client.log import logger, logging_failure
+from zetcd.client.log import FailureLog
 from zetcd.client.options import RENEW_RETRY_SECONDS, RENEW_SHARE
 from zetcd.client.recipe import Contender, Ownership
 from zetcd.common.scalars import LeaseID, Revision
@@ -134,7 +134,7 @@ class AsyncLeaseSession:
             except LeaseNotFound:
                 self._clock.mark_gone()
             except Exception as error:  # noqa: BLE001 - any cause may pass before the lease expires
-                logger().info("cannot renew lease %x: %s", self.lease_id, error)
+                self._clock.renewal_failed(self.lease_id, error)
                 pause = RENEW_RETRY_SECONDS
         self._report_loss()
 
@@ -147,7 +147,7 @@ class AsyncLeaseSession:
         if self._is_closing or self.lost.is_set():
             return
         self._clock.mark_lost()
-        logger().warning("lost lease %x and its locks", self.lease_id)
+        self._clock.log_loss(self.lease_id)
         self.lost.set()
         if self._on_lost is not None and inspect.isawaitable(result := self._on_lost()):
             # Use another task, because closing the session cancels this one.
@@ -160,8 +160,9 @@ class AsyncLeaseSession:
             self._cleaner = asyncio.create_task(self._clean_up())
 
     async def _clean_up(self) -> None:
+        failures = FailureLog("deleting abandoned lock keys")
         while not self._clock.is_lost and not self._client.is_closed:
-            with logging_failure("delete abandoned lock keys"):
+            with failures.attempt():
                 for claim in await self._client.run(self._claims.find_leftovers()):
                     if not claim.mutex.locked() and not claim.attempts_count:
                         async with claim.mutex:
@@ -173,7 +174,7 @@ async def _try_clean_up(clean_up: Awaitable[None], claim: Claim[asyncio.Lock]) -
     try:
         await clean_up
     except ZetcdError as error:
-        claim.log_failure(error)
+        claim.failures.record(error)
 
 
 class _AsyncContender(Holding[asyncio.Lock]):
@@ -190,7 +191,8 @@ class _AsyncContender(Holding[asyncio.Lock]):
         super().__init__(Contender(as_bytes("name", name), session.lease_id), session._clock)
         self._session = session
 
-    async def _acquire(self, value: bytes, *, waits: bool) -> bool:
+    async def _acquire(self, value: bytes, *, waits: bool, seconds: float | None = None) -> bool:
+        """Acquire, and wait up to ``seconds`` for the contenders of other leases."""
         await let_receiver_wait()
         self._clock.check()
         caller = self._caller()
@@ -201,7 +203,7 @@ class _AsyncContender(Holding[asyncio.Lock]):
             if not waits and self._session._claims.is_in_use(self._name):
                 return False
             claim = await self._take_claim()
-        own = await self._compete(claim, value, waits=waits)
+        own = await self._compete(claim, value, seconds, waits=waits)
         if own is None:
             await finish(self._leave(claim))
             return False
@@ -224,7 +226,7 @@ class _AsyncContender(Holding[asyncio.Lock]):
         return None
 
     async def _compete(
-        self, claim: Claim[asyncio.Lock], value: bytes, *, waits: bool
+        self, claim: Claim[asyncio.Lock], value: bytes, seconds: float | None, *, waits: bool
     ) -> Ownership | None:
         """Run the acquisition, and give up the claim if it fails or is canceled."""
         run = self._session._client.run
@@ -232,7 +234,7 @@ class _AsyncContender(Holding[asyncio.Lock]):
         joining = GracefulTask(run(claim.join(value)))
         try:
             own, is_owner = await joining.outcome()
-            return await run(claim.wait_for_ownership(own, is_owner=is_owner, waits=waits))
+            return await run(claim.wait_for_ownership(own, is_owner=is_owner, waits=waits), seconds)
         except BaseException:
             await GracefulTask(self._withdraw(claim, joining)).wait_briefly()
             raise
@@ -312,6 +314,19 @@ class AsyncLock(_AsyncContender):
     async def __aexit__(self, *_: object) -> None:
         if self._close_block():
             await self.release()
+
+
+@contextlib.asynccontextmanager
+async def held_lock(
+    client: AsyncClient, name: bytes, ttl: int, seconds: float
+) -> AsyncIterator[AsyncLock]:
+    """Hold a lock with a lease of its own. See `AsyncClient.lock`."""
+    async with await AsyncLeaseSession.open(client, ttl) as session:
+        lock = AsyncLock(session, name)
+        await lock._acquire(b"", waits=True, seconds=seconds)
+        # The block never ends, because revoking the lease deletes the key too.
+        lock._open_block()
+        yield lock
 
 
 class AsyncElection(_AsyncContender):

@@ -7,6 +7,7 @@ Methods that wait for I/O are implemented by the `Client` subclass.
 
 from __future__ import annotations
 
+import os
 import random
 import threading
 import time
@@ -29,6 +30,7 @@ from zetcd.client.session import ClientSession
 from zetcd.client.watch_stream import WatchStream
 from zetcd.common.scalars import LeaseID, NodeID
 from zetcd.errors import Canceled
+lazy from zetcd.client.directory import options_from_directory
 
 if TYPE_CHECKING:
     from zetcd.client.claims import LeaseClock
@@ -75,6 +77,26 @@ class ClientBase(ABC):
             tls=with_absolute_paths(self._options.tls),
             curve=with_absolute_paths(self._options.curve),
         )
+
+    @classmethod
+    def from_directory(
+        cls,
+        path: str | os.PathLike[str],
+        *,
+        endpoints: str | Iterable[str] = FROM_OPTIONS,
+        **options: object,
+    ) -> Self:
+        """Create a client with the endpoints, keys and login in a directory that ``zetcd grant`` wrote.
+
+        Args:
+            path: the directory.
+            endpoints: URLs to use instead of the directory's. With ``https://``, its certificate is the login.
+            options: fields of `ClientOptions`, such as ``timeout``. They take precedence over the directory.
+
+        Raises:
+            InvalidArgument: a file is missing, unreadable or invalid. The message names it.
+        """
+        return cls(options=options_from_directory(path, endpoints, options))
 
     def _prepare(self, make_transport: Callable[[ClientOptions, Callable[[], int]], Link]) -> None:
         """Initialize the per-process state, which a forked child cannot share with its parent."""

@@ -9,9 +9,10 @@ from collections.abc import Callable, Iterable, Iterator, Sequence
 from contextlib import suppress
 from typing import Final, Unpack, overload
 
-from zetcd.client.arguments import as_seconds, wrong_type
+from zetcd.client.arguments import as_bytes, as_seconds, wrong_type
 from zetcd.client.base import ClientBase
 from zetcd.client.options import RENEW_RETRY_SECONDS, RENEW_SHARE
+from zetcd.client.recipe import leader_request
 from zetcd.client.requests import (
     DeleteOptions,
     PutOptions,
@@ -65,6 +66,7 @@ from zetcd.messages.kv import (
     CompactionRequest,
     CompactionResponse,
     DeleteRangeResponse,
+    KeyValue,
     PutResponse,
     PutTTLResponse,
     RangeResponse,
@@ -141,6 +143,21 @@ class Calls(WatchCalls, UserCalls):
     ) -> RangeResponse:
         """Read one key, or a range if ``range_end`` is given."""
         return self.call(get(key, **options), RangeResponse, timeout)
+
+    @overload
+    def get_value(self, key: bytes | str, *, timeout: float | None = None) -> bytes | None: ...
+
+    @overload
+    def get_value[T](
+        self, key: bytes | str, default: T, *, timeout: float | None = None
+    ) -> bytes | T: ...
+
+    def get_value[T](
+        self, key: bytes | str, default: T | None = None, *, timeout: float | None = None
+    ) -> bytes | T | None:
+        """Return the value of a key, or ``default`` if it does not exist."""
+        found = self.get(key, timeout=timeout)
+        return found.kvs[0].value if found.kvs else default
 
     def get_prefix(
         self, prefix: bytes | str, *, timeout: float | None = None, **options: Unpack[RangeOptions]
@@ -461,6 +478,11 @@ class Calls(WatchCalls, UserCalls):
             ZetcdError: the update failed and nothing was written.
         """
         return compare_and_swap(self, key, function, self._deadline(timeout))
+
+    def leader(self, name: bytes | str, *, timeout: float | None = None) -> KeyValue | None:
+        """Return the key and value of the leader of the election ``name``, or None if it has no leader."""
+        found = self.call(leader_request(as_bytes("name", name)), RangeResponse, timeout)
+        return found.kvs[0] if found.kvs else None
 
     def cache_prefix(
         self,

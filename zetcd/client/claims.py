@@ -22,7 +22,7 @@ from zetcd.client import recipe
 from zetcd.client.caller import Caller
 from zetcd.client.fence import Fence
 from zetcd.client.forks import OwnerProcess
-from zetcd.client.log import logger, warn_visibly
+from zetcd.client.log import FailureLog, logger, warn_visibly
 from zetcd.client.options import RENEW_SHARE
 from zetcd.client.recipe import Contender, Ownership, Step, StepResult
 from zetcd.client.txn import create_revision
@@ -54,6 +54,7 @@ class LeaseClock:
         """Start tracking a lease that is valid until ``expiry`` (monotonic seconds)."""
         self._expiry = expiry
         self._is_lost = False
+        self._cause = ""
         #: The process that owns the lease. A forked child does not hold its parent's lease, and never deletes the keys
         #: attached to it.
         self.owner = OwnerProcess()
@@ -80,6 +81,7 @@ class LeaseClock:
         """Extend the lease to ``expiry``, unless it has already been lost."""
         if not self.is_lost:
             self._expiry = expiry
+            self._cause = ""
 
     def mark_lost(self) -> None:
         """Mark the lease as lost."""
@@ -88,6 +90,15 @@ class LeaseClock:
     def mark_gone(self) -> None:
         """Record that the lease no longer exists in the cluster."""
         self._is_lost = self.is_gone = True
+
+    def renewal_failed(self, lease_id: LeaseID, error: Exception) -> None:
+        """Log a failed renewal, and keep its cause for `log_loss`."""
+        logger().info("cannot renew lease %x: %s", lease_id, error)
+        if not isinstance(error, SessionExpired):
+            self._cause = f": {error}"
+
+    def log_loss(self, lease_id: LeaseID) -> None:
+        logger().warning("lost lease %x and its locks%s", lease_id, self._cause)
 
     def check(self) -> None:
         """Raise `SessionExpired` if the lease has been lost."""
@@ -118,6 +129,8 @@ class Claim[Mutex]:
         self.holding: Holding[Mutex] | None = None
         #: The number of callers that currently hold or are waiting for this lock or leader role.
         self.attempts_count = 0
+        #: Records the failures of `clean_up`.
+        self.failures = FailureLog(f"deleting the key {contender.key!r}")
         self._clock = clock
         self._fence = fence
         #: Whether this claim may have left an abandoned key in the cluster.
@@ -203,10 +216,6 @@ class Claim[Mutex]:
         self._is_abandoned = self._is_abandoned or self._revision != 0
         return self._is_abandoned
 
-    def log_failure(self, error: ZetcdError) -> None:
-        """Log a failed cleanup."""
-        logger().warning("cannot delete the key %r yet: %s", self.contender.key, error)
-
     def clean_up(self) -> Generator[Step, StepResult]:
         """Delete the abandoned key, if there is one."""
         if not self.needs_clean_up:
@@ -221,6 +230,7 @@ class Claim[Mutex]:
                 yield from recipe.release(Ownership(self.contender.key, self._revision))
         self._revision = 0
         self._is_abandoned = False
+        self.failures.reset()
         if is_fenced:
             self._unfenced_before = None
 

@@ -16,9 +16,10 @@ import math
 import time
 import weakref
 from collections.abc import Callable, Sequence
+from contextlib import AbstractContextManager
 from typing import Final
 
-from zetcd.client.arguments import WrongType, as_seconds, check_function
+from zetcd.client.arguments import WrongType, as_bytes, as_seconds, check_function
 from zetcd.client.call import Call, at_deadline, closed_error
 from zetcd.client.calls import Calls, Txn
 from zetcd.client.connection import RECEIVE_FRAMES_MAX, SessionState
@@ -30,6 +31,7 @@ from zetcd.client.watch_stream import WatchStream
 from zetcd.errors import Canceled, ZetcdError
 lazy from zetcd.client.lead import lead
 lazy from zetcd.client.leadership import Candidacy, Leadership
+lazy from zetcd.client.lock import Lock, held_lock
 
 #: The maximum time that a call can overrun its deadline, even if an exception during I/O processing caused the session
 #: to lose track of it.
@@ -79,6 +81,20 @@ class Client(Calls):
                 calls.append(error)
         self._complete([each for each in calls if isinstance(each, Call)])
         return [(each.error or each.unwrap()) if isinstance(each, Call) else each for each in calls]
+
+    def lock(
+        self, name: bytes | str, *, ttl: int = 60, timeout: float | None = None
+    ) -> AbstractContextManager[Lock]:
+        """Hold the lock ``name`` during a ``with`` block, with a lease of its own that lasts ``ttl`` seconds.
+
+        The block waits for the lock for up to ``timeout`` seconds, by default without a limit. Each call is a new
+        contender, so a block inside another one for the same name waits too.
+
+        Raises:
+            DeadlineExceeded: the lock did not become available in time.
+            SessionExpired: the lease expired while waiting.
+        """
+        return held_lock(self, as_bytes("name", name), ttl, as_seconds(timeout))
 
     def lead[T](
         self,

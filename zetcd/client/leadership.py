@@ -14,11 +14,19 @@ from dataclasses import dataclass, field
 from typing import Final
 
 from zetcd.client.arguments import as_bytes, as_seconds
-from zetcd.client.log import logger
+from zetcd.client.log import FailureLog, logger
 from zetcd.client.recipe import Step, StepResult
 from zetcd.client.txn import create_revision
 from zetcd.common.scalars import LeaseID, Revision
-from zetcd.errors import Code, Compacted, InvalidArgument, LeaseNotFound, RetryClass, ZetcdError
+from zetcd.errors import (
+    Code,
+    Compacted,
+    InvalidArgument,
+    LeaseNotFound,
+    RetryClass,
+    SessionExpired,
+    ZetcdError,
+)
 from zetcd.messages.kv import Compare
 from zetcd.messages.lease import LeaseRevokeRequest
 
@@ -67,7 +75,7 @@ class Candidacy:
             raise InvalidArgument(field="grace", value=grace, limit=limit)
         #: The lease of the previous campaign, or 0.
         self.old_lease: LeaseID = 0
-        self._has_warned = False
+        self._failures = FailureLog(f"the campaign for {self.name!r}")
 
     def give_up_lease(self) -> Generator[Step, StepResult]:
         """Revoke a lease that an outage has left behind. Its key would block the election for another TTL."""
@@ -77,19 +85,19 @@ class Candidacy:
             self.old_lease = 0
 
     def begin_term(self, key: bytes, fencing_token: Revision) -> Leadership:
-        self._has_warned = False
+        self._failures.reset()
         return Leadership(key, fencing_token)
 
     def survives(self, error: ZetcdError) -> bool:
-        """Return whether to try again after ``error``, and log the first of a series."""
+        """Return whether to try again after ``error``, and log it if so."""
         is_passing = error.code in _PASSING or isinstance(error, Compacted)
         if error.code is Code.UNAUTHENTICATED or (
             error.retry is RetryClass.NEVER and not is_passing
         ):
             return False
-        log = logger().info if self._has_warned else logger().warning
-        log("the election %r is interrupted: %s", self.name, error)
-        self._has_warned = True
+        if isinstance(error, SessionExpired):
+            self._failures.reset()  # The candidate had a lease, so the earlier failures had passed.
+        self._failures.record(error)
         return True
 
     def end_canceled_term(self, error: BaseException | None, *, is_late: bool) -> None:

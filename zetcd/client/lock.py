@@ -22,7 +22,7 @@ from zetcd.client.claims import CLEAN_UP_SECONDS, Claim, Claims, Holding, LeaseC
 from zetcd.client.clean_up import clean_up
 from zetcd.client.client import Client
 from zetcd.client.forks import wait_in_process
-from zetcd.client.log import logger, logging_failure
+from zetcd.client.log import FailureLog, logging_failure
 from zetcd.client.options import RENEW_RETRY_SECONDS, RENEW_SHARE, starting_at
 from zetcd.client.recipe import Contender, Ownership
 from zetcd.common.scalars import LeaseID, Revision
@@ -178,7 +178,7 @@ class LeaseSession:
         except LeaseNotFound:
             self._clock.mark_gone()
         except Exception as error:  # noqa: BLE001 - any cause may pass before the lease expires
-            logger().info("cannot renew lease %x: %s", self.lease_id, error)
+            self._clock.renewal_failed(self.lease_id, error)
             return RENEW_RETRY_SECONDS
         return self.ttl * RENEW_SHARE
 
@@ -186,7 +186,7 @@ class LeaseSession:
         if self._closing.is_set() or self._clock.owner.is_parent:
             return
         self._clock.mark_lost()
-        logger().warning("lost lease %x and its locks", self.lease_id)
+        self._clock.log_loss(self.lease_id)
         self.lost.set()
         if self._on_lost is not None:
             self._on_lost()
@@ -206,10 +206,11 @@ class LeaseSession:
                 self._has_cleaner.release()
 
     def _clean_up(self) -> None:
+        failures = FailureLog("deleting abandoned lock keys")
         # This client logs in afresh, because a stale token may be what left the key behind.
         with contextlib.closing(_SecondClient(self._client)) as second:
             while not self._closing.is_set() and not self._clock.is_lost:
-                with logging_failure("delete abandoned lock keys"):
+                with failures.attempt():
                     self._delete_leftovers(second.current())
                 wait_in_process(self._closing, CLEAN_UP_SECONDS)
 
@@ -219,7 +220,7 @@ class LeaseSession:
                 try:
                     client.run(claim.clean_up())
                 except ZetcdError as error:
-                    claim.log_failure(error)
+                    claim.failures.record(error)
                 finally:
                     claim.mutex.release()
 
@@ -248,7 +249,7 @@ class _Contender(Holding[threading.Lock]):
             try:
                 self._leave(claim)
             except ZetcdError as error:
-                claim.log_failure(error)
+                claim.failures.record(error)
             raise
         if own is None:
             self._leave(claim)
@@ -359,6 +360,17 @@ class Lock(_Contender):
     def __exit__(self, *_: object) -> None:
         if self._close_block():
             self.release()
+
+
+@contextlib.contextmanager
+def held_lock(client: Client, name: bytes, ttl: int, timeout: float) -> Iterator[Lock]:
+    """Hold a lock with a lease of its own. See `Client.lock`."""
+    with LeaseSession(client, ttl) as session:
+        lock = Lock(session, name)
+        lock.acquire(timeout)
+        # The block never ends, because revoking the lease deletes the key too.
+        lock._open_block()
+        yield lock
 
 
 class Election(_Contender):

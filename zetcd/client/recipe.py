@@ -12,11 +12,13 @@ contender watches only the key immediately ahead of its own, so a release wakes 
 from __future__ import annotations
 
 import contextlib
+import functools
 import itertools
-from collections.abc import Callable, Generator
+from collections.abc import Callable, Generator, Iterator
 from dataclasses import dataclass
 from typing import Final, NamedTuple
 
+from zetcd.client.log import warn_visibly
 from zetcd.client.requests import Request, Response, delete, get, prefix_end, put, watch_request
 from zetcd.client.txn import Conditions, create_revision
 from zetcd.common.scalars import LeaseID, Revision
@@ -183,13 +185,18 @@ def proclaim(own: Ownership, value: bytes, lease_id: LeaseID) -> Generator[Step,
         raise ElectionNotLeader
 
 
+def leader_request(name: bytes) -> RangeRequest:
+    """Return the request that reads the leader's key."""
+    return _oldest(name + b"/")
+
+
 def find_leader(name: bytes) -> Generator[Step, StepResult, KeyValue]:
     """Return the leader's key and value.
 
     Raises:
         ElectionNoLeader: the election has no leader.
     """
-    found = yield from _read(_oldest(name + b"/"))
+    found = yield from _read(leader_request(name))
     if not found.kvs:
         raise ElectionNoLeader
     return found.kvs[0]
@@ -275,6 +282,8 @@ def enqueue(
         value = own_response.kvs[0].value
     assert isinstance(oldest_response, RangeResponse)
     first = oldest_response.kvs[0]
+    if first.key != key:
+        _warn_if_foreign(contender.name, first)
     return Ownership(key, revision), first.create_revision == revision, value
 
 
@@ -296,8 +305,26 @@ def _wait_for_predecessors(
         )
         if not found.kvs:
             return
+        _warn_if_foreign(contender.name, found.kvs[0])
         with contextlib.suppress(Compacted):
             yield from _wait_deleted(found.kvs[0].key, found.header.revision, check)
+
+
+def _warn_if_foreign(name: bytes, ahead: KeyValue) -> None:
+    """Warn if the key ahead is no contender's. It still counts, because etcd's recipes count it too."""
+    if ahead.key != Contender(name, ahead.lease).key and next(_foreign_keys_seen(name)) == 0:
+        warn_visibly(
+            "the lock or election %r is blocked by the key %r, which belongs to no contender; "
+            "choose a name that has no other keys below it, or delete that key",
+            name,
+            ahead.key,
+        )
+
+
+@functools.lru_cache(maxsize=1024)
+def _foreign_keys_seen(_name: bytes) -> Iterator[int]:
+    """Return a name's counter. It outlives leases, because a program may take a new one for each attempt."""
+    return itertools.count()
 
 
 def _wait_deleted(
@@ -379,6 +406,7 @@ __all__ = [
     "abandon",
     "acquire",
     "find_leader",
+    "leader_request",
     "observe",
     "proclaim",
     "release",

@@ -1,6 +1,8 @@
 """Keeps a key registered for as long as the process is running, and recreates the key if it is lost.
 
-Invariant: calls to ``on_lost`` and ``on_restored`` alternate, starting with ``on_lost``.
+Invariants
+    - Calls to ``on_lost`` and ``on_restored`` alternate, starting with ``on_lost``.
+    - The value is only written under the mutex, so that a restoration cannot overwrite a newer one.
 """
 
 # Made from async_registration.py by tools/synchronous.py: change that file.
@@ -16,12 +18,12 @@ from zetcd.client.arguments import as_bytes, check_function
 from zetcd.client.background import Background
 from zetcd.client.claims import LeaseClock
 from zetcd.client.clean_up import clean_up
-from zetcd.client.log import logger
+from zetcd.client.log import FailureLog, logger
 from zetcd.client.options import RENEW_RETRY_SECONDS, RENEW_SHARE
 from zetcd.client.requests import put
 from zetcd.client.txn import mod_revision
 from zetcd.common.scalars import LeaseID
-from zetcd.errors import LeaseNotFound, PermissionDenied, RetryClass, ZetcdError
+from zetcd.errors import Canceled, LeaseNotFound, PermissionDenied, RetryClass, ZetcdError
 
 if TYPE_CHECKING:
     from zetcd.client.calls import Calls
@@ -46,6 +48,8 @@ class Registration:
         self._client = client
         self.key = as_bytes("key", key)
         self._value = as_bytes("value", value)
+        #: Whether `update` may have failed to write the value, which the next renewal then does.
+        self._is_unwritten = False
         self._ttl = ttl
         self._on_lost = on_lost
         self._on_restored = on_restored
@@ -53,9 +57,9 @@ class Registration:
         self.lease_id: LeaseID = 0
         self._clock = LeaseClock(0.0)
         self._is_loss_reported = False
-        self._background = Background(
-            f"the registration of {self.key!r}", self._maintain, self._await_expiry
-        )
+        name = f"the registration of {self.key!r}"
+        self._failures = FailureLog(name)
+        self._background = Background(name, self._maintain, self._await_expiry)
 
     def __enter__(self) -> Self:
         return self
@@ -67,6 +71,29 @@ class Registration:
     def is_registered(self) -> bool:
         """Whether the lease is still valid and the key existed at the last renewal."""
         return not self._clock.is_lost
+
+    def update(self, value: bytes | str, *, timeout: float | None = None) -> None:
+        """Change the key's value. A lost registration comes back with this value.
+
+        Raises:
+            ZetcdError: the write failed. Unless the cluster has refused it (``retry`` is ``NEVER``), the registration
+                keeps the value, and writes it when it can.
+        """
+        value = as_bytes("value", value)
+        self._clock.check_process()
+        if not self._should_run():
+            raise Canceled("the registration or its client was closed")
+        with self._background.mutex:
+            before = self._value, self._is_unwritten
+            self._value = value
+            self._is_unwritten = True
+            try:
+                with contextlib.suppress(LeaseNotFound):
+                    self._write(timeout)
+            except ZetcdError as error:
+                if error.retry is RetryClass.NEVER:
+                    self._value, self._is_unwritten = before
+                raise
 
     def close(self) -> None:
         """Delete the key, or let it expire if the cluster is unreachable. In a forked child, do nothing."""
@@ -109,17 +136,21 @@ class Registration:
     def _register(self, timeout: float | None) -> None:
         """Write the key, reusing the previous lease if it is still alive so that retries do not leak leases."""
         client, begun = self._client, time.monotonic()
+        renewal = None
         if self.lease_id:
-            try:
-                client.keep_alive_once(self.lease_id, timeout=timeout)
-            except LeaseNotFound:
-                self.lease_id = 0
-        if not self.lease_id:
+            with contextlib.suppress(LeaseNotFound):
+                renewal = client.keep_alive_once(self.lease_id, timeout=timeout)
+        if renewal is None:
             grant = client.lease_grant(self._ttl, timeout=timeout)
             self.lease_id = grant.id
             self._ttl = grant.ttl
-        client.put(self.key, self._value, lease=self.lease_id, timeout=timeout)
+        with self._background.mutex:
+            self._write(timeout)
         self._clock = LeaseClock(begun + self._ttl)
+
+    def _write(self, timeout: float | None) -> None:
+        self._client.put(self.key, self._value, lease=self.lease_id, timeout=timeout)
+        self._is_unwritten = False
 
     def _should_run(self) -> bool:
         return not self._background.is_stopped and not self._client.is_closed
@@ -148,11 +179,12 @@ class Registration:
                 return
             try:
                 self._renew()
+                self._failures.reset()
                 pause = self._ttl * RENEW_SHARE
             except LeaseNotFound:
                 self._clock.mark_gone()
             except Exception as error:  # noqa: BLE001 - any cause may pass before the lease expires
-                logger().info("cannot renew the registration of %r: %s", self.key, error)
+                self._failures.record(error)
                 pause = RENEW_RETRY_SECONDS
 
     def _renew(self) -> None:
@@ -160,6 +192,9 @@ class Registration:
         timeout = min(self._ttl * RENEW_SHARE, client.options.timeout)
         renewal = client.keep_alive_once(self.lease_id, timeout=timeout)
         self._clock.renewed(begun + renewal.ttl)
+        if self._is_unwritten:
+            with self._background.mutex:
+                self._write(timeout)
         self._check_key(client, timeout)
 
     def _check_key(self, client: Calls, timeout: float | None) -> None:
@@ -174,11 +209,9 @@ class Registration:
 
     def _restore(self) -> None:
         while self._should_run():
-            try:
+            with self._failures.attempt():
                 self._register(None)
                 return
-            except Exception as error:  # noqa: BLE001 - any cause may pass
-                logger().info("cannot register %r yet: %s", self.key, error)
             self._background.pause(RENEW_RETRY_SECONDS)
 
     def _report(self, change: str, callback: Callable[[], object] | None) -> None:

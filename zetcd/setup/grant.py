@@ -11,6 +11,7 @@ clients therefore get a second certificate, which has no common name and grants 
 
 from __future__ import annotations
 
+import json
 import secrets
 import time
 from collections.abc import Sequence
@@ -19,6 +20,7 @@ from pathlib import Path
 from typing import NamedTuple
 
 from zetcd.client import Client
+from zetcd.client.directory import native_url
 from zetcd.client.requests import prefix_end
 from zetcd.common.keys import authority
 from zetcd.common.presence import exists, matching
@@ -29,7 +31,7 @@ from zetcd.messages.cluster import Member
 from zetcd.setup import admin
 from zetcd.setup.credentials import client_variables, environment_text, key_to_certify
 from zetcd.setup.host import FileMode, Host
-from zetcd.setup.member_config import check_name, native_url
+from zetcd.setup.member_config import check_name
 from zetcd.setup.report import SetupError, print_line
 from zetcd.setup.rotate import require_new_ca_trusted
 from zetcd.setup.secret import DAY_SECONDS, ClusterSecret, Stage, own_secret
@@ -158,7 +160,7 @@ def _print_summary(order: Grant, members: Sequence[Member], expires: float) -> N
     password = (
         "stored in the file 'password'" if has_password else "issued when access was first granted"
     )
-    urls = admin.client_urls(members)
+    urls, path = admin.client_urls(members), json.dumps(str(order.directory), ensure_ascii=False)
     print_line(
         f"\nUser {order.name} can now {access}. The credentials are in {order.directory}.\n"
         f"  etcd clients: {','.join(urls)}\n"
@@ -166,7 +168,10 @@ def _print_summary(order: Grant, members: Sequence[Member], expires: float) -> N
         "  JSON clients, such as Patroni: the same URLs\n"
         "    use ca.crt, anonymous.crt and anonymous.key, and log in with the password\n"
         f"  native clients: {','.join(map(native_url, urls))}\n"
-        "    use members.pub, and log in with the password\n"
+        "    use members.pub, and log in with the password. One call does both:\n"
+        f"    Python: Client.from_directory({path})\n"
+        f"    Go: zetcd.FromDirectory({path}, zetcd.Config{{}})\n"
+        f"    TypeScript: Client.fromDirectory({path})\n"
         "  the console: run zetcdctl console, and sign in with the password\n"
         f"Use the password {password}. It does not expire.\n"
         f"The certificates expire on {datetime.fromtimestamp(expires, UTC):%Y-%m-%d}; "

@@ -15,6 +15,7 @@ from typing import Final
 from msgspec.structs import replace
 
 from zetcd.client import Client
+from zetcd.client.directory import native_url
 from zetcd.common.presence import exists
 from zetcd.config import Config
 from zetcd.config.shared import changed_settings
@@ -28,7 +29,7 @@ from zetcd.messages.endpoints_text import endpoints_text
 from zetcd.setup import admin, archiving, install, learner, reach, recovery, units
 from zetcd.setup.checks import check_machine
 from zetcd.setup.host import Host
-from zetcd.setup.member_config import MemberAddress, native_url
+from zetcd.setup.member_config import MemberAddress
 from zetcd.setup.report import SetupError, print_line
 from zetcd.setup.secret import ClusterSecret, read_secret
 from zetcd.supervision.identity import log_identity

@@ -122,12 +122,6 @@ def _security(directory: str) -> dict[str, object]:
     }
 
 
-def native_url(client_url: str) -> str:
-    """Derive a member's native URL from ``client_url``, since the etcd API's member list does not include it."""
-    address = parse_url(client_url, ("https",))
-    return f"tcp://{in_url(address.host)}:{address.port + 3}"
-
-
 def listen_address(own_address: str) -> str:
     """Return the address that a member should listen on in order to be reachable at ``own_address``."""
     if HostPort(own_address, 0).is_loopback:

@@ -14,6 +14,7 @@ from typing import Final
 
 from msgspec.structs import replace
 
+from zetcd.client.directory import native_url
 from zetcd.common.name_lookup import in_url
 from zetcd.common.presence import exists
 from zetcd.config import Config, config_from_table, load_config
@@ -27,7 +28,7 @@ from zetcd.setup import admin, checks
 from zetcd.setup.clones import require_no_clone
 from zetcd.setup.credentials import renew_certificates
 from zetcd.setup.host import FileMode, Host
-from zetcd.setup.member_config import edited_config, listen_address, member_address_of, native_url
+from zetcd.setup.member_config import edited_config, listen_address, member_address_of
 from zetcd.setup.report import SetupError, print_line
 from zetcd.setup.secret import ClusterSecret, own_secret
 from zetcd.supervision.status_query import query_status

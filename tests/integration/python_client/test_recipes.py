@@ -13,7 +13,7 @@ from tests.differential.servers import started_etcd
 from tests.integration.cluster import PATIENCE_SECONDS, wait_until
 from zetcd.client import AsyncClient, Client, delete, put
 from zetcd.client.cache import PAGE_KEYS
-from zetcd.errors import UnknownOutcome
+from zetcd.errors import Canceled, NotConnected, UnknownOutcome, ZetcdError
 
 pytestmark = [pytest.mark.integration, pytest.mark.timeout(900)]
 
@@ -128,6 +128,44 @@ def test_a_registration_returns_and_tells_its_owner(client):
             assert (found.value, found.lease) == (b"here", registration.lease_id)
     assert not registration.is_registered
     assert not client.get("me").kvs
+
+
+def test_a_registration_returns_with_the_last_value_that_was_not_refused(client):
+    told = queue.Queue()
+    with client.register(
+        "me", "ready", ttl=3, on_restored=lambda: told.put("back")
+    ) as registration:
+        registration.update("draining")
+        (found,) = client.get("me").kvs
+        assert (found.value, found.lease) == (b"draining", registration.lease_id)
+        with pytest.raises(ZetcdError, match="large"):
+            registration.update(bytes(1_800_000))
+        client.lease_revoke(registration.lease_id)
+        assert told.get(timeout=PATIENCE_SECONDS) == "back"
+        assert client.get_value("me") == b"draining"
+        client.lease_revoke(registration.lease_id)
+        registration.update("stopping")
+        assert told.get(timeout=PATIENCE_SECONDS) == "back"
+        assert client.get_value("me") == b"stopping"
+    with pytest.raises(Canceled):
+        registration.update("closed")
+
+
+def test_a_value_that_was_set_during_an_outage_is_written_afterward(zetcd_cluster):
+    async def main():
+        async with (
+            zetcd_cluster.async_client() as client,
+            await client.register("me", "ready", ttl=15) as registration,
+        ):
+            zetcd_cluster.kill(member)
+            with pytest.raises((NotConnected, UnknownOutcome)):
+                await registration.update("draining", timeout=0.2)
+            zetcd_cluster.restart(member)
+            async with await client.watch("me", start_revision=3) as watch:
+                return (await watch.next(PATIENCE_SECONDS)).events[0].kv.value
+
+    (member,) = zetcd_cluster.members
+    assert asyncio.run(main()) == b"draining"
 
 
 def test_each_update_is_applied_once(client):

@@ -1,0 +1,121 @@
+"""Tests `lock`, `leader` and `get_value` of both clients, and what recipes tell a program that they cannot serve."""
+
+import asyncio
+from concurrent.futures import ThreadPoolExecutor
+
+import pytest
+
+from tests.integration.cluster import PATIENCE_SECONDS, wait_until
+from tests.integration.python_client.programs import running
+from zetcd.client import AsyncClient, Election, LeaseSession, Lock, put
+from zetcd.errors import DeadlineExceeded
+
+pytestmark = pytest.mark.integration
+
+SERVICE = """
+import sys, threading
+from zetcd.client import Client
+
+sys.stderr = sys.stdout
+with Client(sys.argv[1], timeout=1) as client:
+    client.get("any", timeout=60)
+    client.register("me", ttl=2, timeout=60)
+    client.cache_prefix("settings/", timeout=60)
+    client.lead("scheduler", lambda term: (print("leads", flush=True), term.canceled.wait()), ttl=3)
+"""
+
+
+def test_a_value_or_a_default(client):
+    client.put("empty", "")
+    assert client.get_value("empty", b"default") == b""
+    assert client.get_value("missing", 7) == 7
+    assert client.get_value("missing") is None
+
+
+def test_the_leader_is_the_oldest_candidate(client):
+    assert client.leader("boss") is None
+    with LeaseSession(client) as session:
+        election = Election(session, "boss")
+        election.campaign("ann")
+        client.put("boss/0", "later")
+        assert client.leader("boss") == election.leader()
+        assert client.leader("boss").value == b"ann"
+
+
+def test_a_lock_excludes_others_and_leaves_no_lease_behind(client):
+    def increment(_):
+        with client.lock("count"):
+            client.put("n", str(int(client.get_value("n", 0)) + 1))
+
+    leases = set(client.leases().leases)
+    with ThreadPoolExecutor(4) as pool:
+        list(pool.map(increment, range(12)))
+    assert client.get_value("n") == b"12"
+    with client.lock("count", timeout=0) as lock:
+        with pytest.raises(DeadlineExceeded), client.lock("count", timeout=0.05):
+            pytest.fail("two callers hold the lock")
+        with lock:
+            pass
+        assert client.txn().when(lock.is_owner()).then(put("n", "0")).commit().succeeded
+    assert not lock.is_held
+    with pytest.raises(KeyError), client.lock("count"):
+        raise KeyError
+    assert not client.get_prefix("count/").count
+    assert set(client.leases().leases) <= leases
+
+
+def test_the_short_forms_with_asyncio(client, endpoints):
+    async def main():
+        async def enter(**options):
+            async with other.lock("job", **options):
+                pytest.fail("two callers hold the lock")
+
+        async with AsyncClient(endpoints, timeout=PATIENCE_SECONDS) as other:
+            assert await other.get_value("missing", 7) == 7
+            async with other.lock("job", timeout=0) as lock:
+                assert (await other.leader("job")).key == lock.key
+                with pytest.raises(DeadlineExceeded):
+                    await enter(timeout=0.05)
+                waiting = asyncio.create_task(enter())
+                async with await other.watch_prefix("job/") as watch:
+                    while (await other.get_prefix("job/")).count < 2:
+                        await watch.next(0.1)
+                waiting.cancel()
+                with pytest.raises(asyncio.CancelledError):
+                    await waiting
+                assert lock.is_held
+            assert not lock.is_held
+            assert await other.leader("job") is None
+
+    leases = set(client.leases().leases)
+    asyncio.run(main())
+    assert set(client.leases().leases) <= leases
+
+
+def test_a_key_that_is_no_contender_is_named_once(client, caplog, endpoints):
+    name = f"billing-{endpoints.partition(':')[0]}"
+    with LeaseSession(client) as session:
+        with client.lock(name):
+            assert not Lock(session, name).try_acquire()
+        assert not caplog.messages
+        with ThreadPoolExecutor() as pool, client.register(f"{name}/1"):
+            leading = pool.submit(client.lead, name, lambda _: "led")
+            wait_until(lambda: caplog.messages, "a warning")
+            assert not Lock(session, name).try_acquire()
+            assert not leading.done()
+    assert leading.result() == "led"
+    (warning,) = caplog.messages
+    assert f"{name}/1" in warning
+
+
+def test_recipes_that_keep_failing_say_why_without_any_logging_setup(zetcd_cluster):
+    (member,) = zetcd_cluster.members
+    with running("-c", SERVICE, member.endpoint, PYTHONUNBUFFERED="1") as service:
+        assert service.stdout.readline() == "leads\n"
+        zetcd_cluster.kill(member)
+        warnings = sorted(service.stdout.readline() for _ in range(3))
+        for subject, line in zip(("settings/", "scheduler", "'me'"), warnings, strict=True):
+            assert subject in line
+            assert member.endpoint in line
+        zetcd_cluster.restart(member)
+        assert service.stdout.readline() == "leads\n"
