@@ -8,7 +8,7 @@ import signal
 import socket
 import tempfile
 import time
-from collections.abc import Iterator
+from collections.abc import Callable, Iterator
 from pathlib import Path
 from typing import Final
 
@@ -39,10 +39,17 @@ def temporary_directory(prefix: str, parent: Path | None = None) -> Iterator[Pat
 
 
 @contextlib.contextmanager
-def temporary_nodes(size: int, directory: Path) -> Iterator[list[LocalNode]]:
-    """Yield the nodes of a new cluster in ``directory`` without starting them, and kill them afterward."""
+def temporary_nodes(
+    size: int,
+    directory: Path,
+    configure: Callable[[int, Path, contextlib.ExitStack], list[LocalNode]] | None = None,
+) -> Iterator[list[LocalNode]]:
+    """Yield the nodes of a new cluster in ``directory`` without starting them, and kill them afterward.
+
+    ``configure`` replaces the default configuration, which has no encryption.
+    """
     with contextlib.ExitStack() as stack:
-        nodes = _configure(size, directory, stack)
+        nodes = (configure or _configure)(size, directory, stack)
         for node in nodes:
             stack.callback(_remove, node)
         yield nodes
@@ -88,14 +95,14 @@ def _remove(node: LocalNode) -> None:
     )
 
 
-def reserve_address(stack: contextlib.ExitStack) -> str:
+def reserve_address(stack: contextlib.ExitStack, port: int = 0) -> str:
     """Reserve a free address for a member. The reservation lasts even while the member is down.
 
     The port is held by a socket that is bound but not listening. This lets the member bind to the port while preventing
     the kernel from assigning it to another process.
     """
     holder = stack.enter_context(socket.socket())
-    holder.bind(("127.0.0.1", 0))
+    holder.bind(("127.0.0.1", port))
     holder.setsockopt(socket.SOL_SOCKET, socket.SO_REUSEADDR, 1)
     return f"127.0.0.1:{holder.getsockname()[1]}"
 

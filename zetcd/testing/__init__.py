@@ -3,7 +3,7 @@
     with Cluster(members=3) as cluster, cluster.client() as client:
         client.put("name", "Ada")
         cluster.kill_leader()
-        assert client.get("name").kvs[0].value == b"Ada"
+        assert client.get_value("name") == b"Ada"
 
 How it works
     The test process starts a helper process, called the keeper, and sends it commands as JSON lines. The keeper owns

@@ -1,7 +1,8 @@
 """The helper process that runs a test cluster's members and cleans them up when the test process exits.
 
-The keeper takes the number of members and the pid of the test process as arguments. It monitors this pid instead of
-relying on EOF on stdin, because a child forked by the test could hold the pipe open.
+The keeper takes the number of members, 1 for a cluster with logins or else 0, and the pid of the test process as
+arguments. It monitors this pid instead of relying on EOF on stdin, because a child forked by the test could hold the
+pipe open.
 """
 
 from __future__ import annotations
@@ -9,10 +10,12 @@ from __future__ import annotations
 import contextlib
 import os
 import select
+import shutil
 import signal
 import sys
 import time
 from collections.abc import Callable
+from pathlib import Path
 from typing import Final
 
 import msgspec
@@ -26,10 +29,15 @@ from zetcd.commands.temporary_nodes import (
     temporary_nodes,
     with_log,
 )
+from zetcd.commands.zetcdutl.files import UnreadableFile, open_snapshot
+from zetcd.common.revisions import Recovery
+from zetcd.errors import ZetcdError
+from zetcd.offline.restore import restore
 from zetcd.runtime.processes.stop_signals import received_signals, stop_signals
 from zetcd.supervision.node_status import NodeStatus
 from zetcd.supervision.status_query import query_status
 from zetcd.testing.messages import ClusterError, Command, Member, Reply
+lazy from zetcd.testing.secured import configure_secured
 
 #: How long to wait for a member to start or for a leader to be elected.
 _TIMEOUT_SECONDS: Final = 60.0
@@ -68,6 +76,8 @@ class Keeper:
             return self._start(list(self._nodes.values()))
         if command.action == "leader":
             return [self._leader()]
+        if command.action == "restore":
+            return self._restore(Path(command.file))
         node = self._nodes[command.name]
         self._paused.discard(command.name)
         if command.action == "pause":
@@ -86,6 +96,24 @@ class Keeper:
             for node in nodes:
                 self._wait([node], _is_ready, f"{node.config.name} did not become ready")
         return nodes
+
+    def _restore(self, file: Path) -> list[LocalNode]:
+        nodes = list(self._nodes.values())
+        try:
+            # Refuse a damaged file while the members still have their data.
+            with open_snapshot(file, verifies=True, needs_digest=True):
+                pass
+            for node in nodes:
+                kill_node(node)
+            self._paused.clear()
+            for node in nodes:
+                with contextlib.suppress(FileNotFoundError):
+                    shutil.rmtree(node.config.data_dir)
+                with open_snapshot(file, verifies=False, needs_digest=True) as reader:
+                    restore(node.config, reader, Recovery())
+        except (ZetcdError, UnreadableFile) as error:
+            raise ClusterError(f"cannot restore {file}: {error}") from None
+        return self._start(nodes)
 
     def _leader(self) -> LocalNode:
         if not self._has_quorum():
@@ -137,13 +165,13 @@ def _member(node: LocalNode) -> Member:
     return Member(config.name, native, http, str(node.log_file))
 
 
-def main(size: int, parent: int) -> None:
+def main(size: int, has_logins: int, parent: int) -> None:
     """Run a cluster of ``size`` members for the process ``parent``."""
     ACTORS.preload()
     with (
         stop_signals() as signals,
         temporary_directory("zetcd-test-") as directory,
-        temporary_nodes(size, directory) as nodes,
+        temporary_nodes(size, directory, configure_secured if has_logins else None) as nodes,
         contextlib.suppress(BrokenPipeError),
     ):
         keeper = Keeper(nodes, lambda: os.getppid() != parent or bool(received_signals(signals)))

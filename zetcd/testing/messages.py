@@ -6,7 +6,7 @@ from typing import Literal
 
 import msgspec
 
-Action = Literal["start", "leader", "kill", "restart", "pause", "resume"]
+Action = Literal["start", "leader", "kill", "restart", "pause", "resume", "restore"]
 
 
 class ClusterError(RuntimeError):
@@ -19,7 +19,7 @@ class Member(msgspec.Struct, frozen=True):
     name: str
     #: The ``tcp://`` endpoint of the native protocol.
     endpoint: str
-    #: The ``http://`` endpoint of the etcd API.
+    #: The ``http://`` endpoint of the etcd API, or ``https://`` in a cluster with logins.
     http_endpoint: str
     #: The path to the member's log file. The file is deleted when the cluster is torn down.
     log_file: str
@@ -31,6 +31,8 @@ class Command(msgspec.Struct, frozen=True):
     action: Action
     #: The name of the target member, if the action applies to a single member.
     name: str = ""
+    #: The snapshot to restore.
+    file: str = ""
 
 
 class Reply(msgspec.Struct, frozen=True):

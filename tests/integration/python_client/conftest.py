@@ -19,6 +19,12 @@ def shared():
         yield cluster
 
 
+@pytest.fixture(scope="module")
+def secured():
+    with Cluster(logins=True) as cluster:
+        yield cluster
+
+
 @pytest.fixture(params=["tcp", "http"])
 def endpoints(request, shared):
     return shared.endpoints if request.param == "tcp" else shared.http_endpoints

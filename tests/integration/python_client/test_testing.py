@@ -1,11 +1,14 @@
 """Checks that `zetcd.testing` works in an application's tests and cleans up after itself."""
 
+import queue
+
 import psutil
 import pytest
 
-from tests.integration.cluster import has_ended, wait_until
+from tests.integration.cluster import PATIENCE_SECONDS, has_ended, wait_until
 from tests.integration.python_client.programs import running
-from zetcd.errors import InvalidArgument
+from zetcd.client import Client, ClientOptions
+from zetcd.errors import InvalidArgument, PermissionDenied, UserEmpty
 from zetcd.runtime.lmdb.memory_directory import default_bases, memory_directories
 from zetcd.testing import Cluster, ClusterError
 
@@ -32,6 +35,12 @@ def test_failover(zetcd_cluster, zetcd_client):
     killed = zetcd_cluster.kill_leader()
     assert zetcd_cluster.leader() != killed
     assert zetcd_client.get("k").count == 0
+
+@pytest.mark.anyio
+@pytest.mark.parametrize("anyio_backend", ["asyncio"])
+@pytest.mark.parametrize("zetcd_cluster", [{"logins": True}], indirect=True)
+async def test_asyncio(zetcd_async_client, anyio_backend):
+    assert (await zetcd_async_client.auth_status()).enabled
 """
 
 
@@ -58,8 +67,62 @@ def test_the_fixtures_work_under_xdist(tmp_path):
     with running(
         "-m", "pytest", "-n2", f"--basetemp={tmp_path}/temporary", tmp_path, PYTEST_ADDOPTS=""
     ) as tests:
-        assert "2 passed" in tests.communicate()[0]
+        assert "3 passed" in tests.communicate()[0]
         assert tests.returncode == 0
+
+
+def test_a_grant_is_limited_to_its_prefix(secured):
+    with Client.from_directory(secured.grant("shop", "/shop/"), timeout=PATIENCE_SECONDS) as shop:
+        shop.put("/shop/open", "yes")
+        with pytest.raises(PermissionDenied):
+            shop.put("/shops", "no")
+        with pytest.raises(PermissionDenied), shop.lock("nightly"):
+            pytest.fail("a lock outside the prefix was acquired")
+        curve = shop.options.curve
+    directory = secured.grant("audit", "/shop/", read_only=True)
+    members = secured.http_endpoints
+    with Client.from_directory(directory, endpoints=members, timeout=PATIENCE_SECONDS) as audit:
+        assert audit.get_value("/shop/open") == b"yes"
+        with pytest.raises(PermissionDenied):
+            audit.delete("/shop/open")
+    with (
+        Client(secured.endpoints, options=ClientOptions(curve=curve)) as stranger,
+        pytest.raises(UserEmpty),
+    ):
+        stranger.get("/shop/open", timeout=PATIENCE_SECONDS)
+    with pytest.raises(ClusterError, match="'a b'"):
+        secured.grant("a b", "/shop/")
+
+
+@pytest.mark.parametrize("zetcd_cluster", [{"members": 3, "logins": True}], indirect=True)
+def test_running_clients_see_a_restore(zetcd_cluster, tmp_path):
+    told = queue.Queue()
+    directory = zetcd_cluster.grant("shop", "/shop/")
+    with (
+        Client.from_directory(directory, timeout=PATIENCE_SECONDS) as client,
+        client.cache_prefix("/shop/settings/") as settings,
+        client.register("/shop/me", "ready", on_restored=lambda: told.put("back")) as registration,
+    ):
+        assert ",".join(sorted(client.options.endpoints)) == ",".join(
+            sorted(each.endpoint for each in zetcd_cluster.members)
+        )
+        client.put("/shop/settings/a", "kept")
+        snapshot = zetcd_cluster.snapshot()
+        registration.update("draining")
+        lost = client.put("/shop/settings/a", "lost").header.revision
+
+        (tmp_path / "cut.db").write_bytes(snapshot.read_bytes()[4096:])
+        for name in ("cut.db", "missing.db"):
+            with pytest.raises(ClusterError, match=name):
+                zetcd_cluster.restore(tmp_path / name)
+        assert client.get_value("/shop/settings/a") == b"lost"
+
+        zetcd_cluster.pause(zetcd_cluster.members[2])
+        zetcd_cluster.restore(snapshot)
+        wait_until(lambda: settings.revision > lost, "the cache reloads")
+        assert settings == {b"/shop/settings/a": b"kept"}
+        assert told.get(timeout=PATIENCE_SECONDS) == "back"
+        assert client.get_value("/shop/me") == b"draining"
 
 
 def test_mistakes_are_refused_at_once(zetcd_cluster):
@@ -69,6 +132,8 @@ def test_mistakes_are_refused_at_once(zetcd_cluster):
         Cluster().client()
     with pytest.raises(InvalidArgument, match="member is 0"):
         zetcd_cluster.kill(0)
+    with pytest.raises(ClusterError, match="logins=True"):
+        zetcd_cluster.grant("shop", "/shop/")
     zetcd_cluster.kill_leader()
     with pytest.raises(ClusterError, match="no leader"):
         zetcd_cluster.leader()
