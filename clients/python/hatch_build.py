@@ -5,6 +5,7 @@ from __future__ import annotations
 import ast
 import re
 import runpy
+import tempfile
 from collections.abc import Iterator
 from pathlib import Path
 from typing import Any
@@ -38,6 +39,19 @@ class Modules(BuildHookInterface[Any]):
         root = source_root(self.root)
         for file in (*client_files(root), root / "zetcd/py.typed"):
             build_data["force_include"][str(file)] = f"{FOLDER}/{file.relative_to(root).as_posix()}"
+        if self.target_name == "wheel":
+            self._append_loader(root / "zetcd/__init__.py", build_data["force_include"])
+
+    def _append_loader(self, file: Path, included: dict[str, str]) -> None:
+        self._scratch = tempfile.TemporaryDirectory()
+        joined = Path(self._scratch.name, file.name)
+        joined.write_bytes(file.read_bytes() + b"\n" + Path(self.root, "loader.py").read_bytes())
+        included[str(joined)] = included.pop(str(file))
+
+    def finalize(self, version: str, build_data: dict[str, Any], artifact_path: str) -> None:
+        """Remove what `initialize` has written."""
+        if self.target_name == "wheel":
+            self._scratch.cleanup()
 
 
 def source_root(project: str) -> Path:

@@ -66,7 +66,7 @@ class Environment:
         self.pip("install", "--no-index", "--no-deps", "--no-compile", wheel, *options)
 
     def run(self, program, **variables):
-        return run(self.python, "-c", program, cwd=self.folder, **variables)
+        return run(self.python, "-Pc", program, cwd=self.folder, **variables)
 
 
 @pytest.fixture(scope="module")
@@ -90,7 +90,7 @@ def names_in(wheel):
 def test_the_client_alone_imports_all_its_modules_and_runs_the_example(
     environment, wheels, granted
 ):
-    endpoint, credentials = granted
+    _, credentials = granted
     (environment.folder / "shop").symlink_to(credentials)
     environment.install(wheels["client"])
     assert wheels["client"].name == f"zetcd_client-{zetcd.__version__}-py3-none-any.whl"
@@ -104,7 +104,7 @@ def test_the_client_alone_imports_all_its_modules_and_runs_the_example(
         imported
     )
     example = re.findall(r"```python\n(.*?)```", (PROJECT / "README.md").read_text(), re.DOTALL)[0]
-    assert environment.run(re.sub(r"tcp://[^\"]+", endpoint, example)) == "hello"
+    assert environment.run(example) == "hello"
 
 
 @pytest.mark.parametrize("order", [("client", "server"), ("server", "client")], ids="-".join)
@@ -128,6 +128,26 @@ def test_a_client_in_a_plain_folder_works_and_does_not_hide_the_server(
     assert environment.run(WHOSE, PYTHONPATH=folder) == "client"
     environment.install(wheels["server"])
     assert environment.run(WHOSE, PYTHONPATH=folder) == "server"
+
+
+def test_a_client_does_not_hide_a_server_that_comes_later_on_the_path(
+    environment, wheels, tmp_path
+):
+    environment.install(wheels["client"])
+    environment.install(wheels["server"], "--target", tmp_path / "system")
+    (environment.packages / "zz_system.pth").write_text(f"{tmp_path / 'system'}\n")
+    assert environment.run(WHOSE) == "server"
+
+
+def test_editors_find_the_client_without_running_its_code(environment, wheels):
+    """They search the import path, with the folders of ``.pth`` files, and stop at the first match."""
+    environment.install(wheels["client"])
+    found = environment.run(
+        "from importlib.machinery import PathFinder\n"
+        "package = PathFinder.find_spec('zetcd')\n"
+        "print(PathFinder.find_spec('client', package.submodule_search_locations).origin)"
+    )
+    assert found == str(environment.packages / "_zetcd_client/zetcd/client/__init__.py")
 
 
 def test_the_source_distribution_builds_the_same_wheel(wheels, tmp_path):
