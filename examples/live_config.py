@@ -6,6 +6,7 @@ curl http://127.0.0.1:8000
 
 To try the example without Gunicorn, run `python live_config.py`. In Flask or Django, create `client` and `settings` in
 the same way.
+In production, set CREDENTIALS to the directory from `zetcd grant web --prefix /config/`.
 """
 
 import json
@@ -15,7 +16,10 @@ from wsgiref.simple_server import make_server
 from zetcd.client import Client
 
 # All threads share these two objects, and each forked worker reconnects automatically.
-client = Client(os.environ.get("ENDPOINTS", "tcp://127.0.0.1:2382"))
+if "CREDENTIALS" in os.environ:
+    client = Client.from_directory(os.environ["CREDENTIALS"])
+else:
+    client = Client(os.environ.get("ENDPOINTS", "tcp://127.0.0.1:2382"))
 settings = client.cache_prefix("/config/")
 
 

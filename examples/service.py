@@ -1,6 +1,7 @@
 """A service that stays registered, caches its settings, and runs one scheduler among all of its instances.
 
-python service.py tcp://db1:2382,tcp://db2:2382,tcp://db3:2382 NAME
+python service.py DIRECTORY NAME               with the directory from `zetcd grant`
+python service.py tcp://127.0.0.1:2382 NAME    with a development cluster
 """
 
 import asyncio
@@ -11,10 +12,10 @@ import sys
 from zetcd.client import AsyncClient
 
 
-async def main(endpoints, name):
+async def main(cluster, name):
     asyncio.get_running_loop().add_signal_handler(signal.SIGTERM, asyncio.current_task().cancel)
     async with (
-        AsyncClient(endpoints) as client,
+        AsyncClient(cluster) if "://" in cluster else AsyncClient.from_directory(cluster) as client,
         await client.register(f"services/{name}", name, ttl=10),
         await client.cache_prefix("settings/") as settings,
     ):

@@ -2,6 +2,8 @@
 
 python service_discovery.py register 10.0.0.7:80
 python service_discovery.py list
+
+In production, set CREDENTIALS to the directory from `zetcd grant web --prefix /services/web/`.
 """
 
 import argparse
@@ -12,6 +14,12 @@ import os
 from zetcd.client import AsyncClient
 
 PREFIX = "/services/web/"
+
+
+def connect():
+    if "CREDENTIALS" in os.environ:
+        return AsyncClient.from_directory(os.environ["CREDENTIALS"])
+    return AsyncClient(os.environ.get("ENDPOINTS", "tcp://127.0.0.1:2382"))
 
 
 async def register(client, address):
@@ -39,7 +47,7 @@ async def show_instances(client):
 
 
 async def main(arguments):
-    async with AsyncClient(os.environ.get("ENDPOINTS", "tcp://127.0.0.1:2382")) as client:
+    async with connect() as client:
         if arguments.command == "register":
             await register(client, arguments.address)
         else:

@@ -1,6 +1,7 @@
 """A job that runs on only one machine at a time. Start `python singleton_job.py` on each machine.
 
 One instance does the work while the others wait. If it dies, another instance resumes after the last recorded step.
+In production, set CREDENTIALS to the directory from `zetcd grant report --prefix /jobs/report/`.
 """
 
 import contextlib
@@ -13,9 +14,14 @@ from zetcd.errors import ZetcdError
 PROGRESS = "/jobs/report/progress"
 
 
+def connect():
+    if "CREDENTIALS" in os.environ:
+        return Client.from_directory(os.environ["CREDENTIALS"])
+    return Client(os.environ.get("ENDPOINTS", "tcp://127.0.0.1:2382"))
+
+
 def take_step(client, leadership):
-    found = client.get(PROGRESS).kvs
-    step = int(found[0].value) + 1 if found else 1
+    step = int(client.get_value(PROGRESS, 0)) + 1
     # Do the real work here, passing leadership.fencing_token to other systems. The process may have lost its lease
     # while it was paused, so the write checks the leadership in the same transaction.
     if client.txn().when(leadership.is_owner()).then(put(PROGRESS, str(step))).commit().succeeded:
@@ -23,7 +29,7 @@ def take_step(client, leadership):
 
 
 def main():
-    with Client(os.environ.get("ENDPOINTS", "tcp://127.0.0.1:2382")) as client:
+    with connect() as client:
 
         def work(leadership):
             while not leadership.canceled.wait(0.2):

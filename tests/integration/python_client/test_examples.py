@@ -29,6 +29,20 @@ def test_service_discovery(endpoints):
             assert instance.wait() == 0
 
 
+def test_the_examples_stay_within_the_prefix_of_their_grant(secured):
+    report = str(secured.grant("report", "/jobs/report/"))
+    with running(EXAMPLES / "singleton_job.py", CREDENTIALS=report) as job:
+        assert job.stdout.readline() == "finished step 1\n"
+    web = str(secured.grant("web", "/services/web/"))
+    with running(
+        EXAMPLES / "service_discovery.py", "register", "a:80", CREDENTIALS=web
+    ) as instance:
+        assert instance.stdout.readline() == "registered\n"
+    settings = str(secured.grant("settings", "/config/", read_only=True))
+    with gunicorn(EXAMPLES / "live_config.py", CREDENTIALS=settings) as post:
+        assert json.loads(post())["greeting"] == "Hello"
+
+
 def test_live_configuration(client, endpoints):
     with gunicorn(EXAMPLES / "live_config.py", ENDPOINTS=endpoints) as post:
 
