@@ -209,8 +209,12 @@ class AsyncRegistration:
 
     async def _restore(self) -> None:
         while self._should_run():
-            with self._failures.attempt():
+            try:
                 await self._register(None)
+            except Exception as error:  # noqa: BLE001 - any cause may pass
+                self._failures.record(error)
+            else:
+                self._failures.reset()
                 return
             await self._background.pause(RENEW_RETRY_SECONDS)
 

@@ -209,8 +209,12 @@ class Registration:
 
     def _restore(self) -> None:
         while self._should_run():
-            with self._failures.attempt():
+            try:
                 self._register(None)
+            except Exception as error:  # noqa: BLE001 - any cause may pass
+                self._failures.record(error)
+            else:
+                self._failures.reset()
                 return
             self._background.pause(RENEW_RETRY_SECONDS)
 

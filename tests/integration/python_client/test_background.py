@@ -59,7 +59,7 @@ def test_renewal_and_cleanup_begin_once_the_keys_are_back(secure, caplog):
         secure.close()
         with pytest.raises(ZetcdError):
             lock.release()
-        wait_until(lambda: "keeps failing" in caplog.text, "the cleanup fails")
+        wait_until(lambda: "deleting abandoned" in caplog.text, "the cleanup fails")
     with session, Client(options=secure.options) as other:
         wait_until(lambda: not other.get_prefix("lock/").kvs, "the abandoned key is deleted")
         wait_until(lambda: session._clock._expiry > expiry, "the lease is renewed")
