@@ -40,7 +40,7 @@ def test_failover(zetcd_cluster, zetcd_client):
 @pytest.mark.parametrize("anyio_backend", ["asyncio"])
 @pytest.mark.parametrize("zetcd_cluster", [{"logins": True}], indirect=True)
 async def test_asyncio(zetcd_async_client, anyio_backend):
-    assert (await zetcd_async_client.auth_status()).enabled
+    assert (await zetcd_async_client.auth_status()).is_enabled
 """
 
 
