@@ -45,13 +45,11 @@ type feed struct {
 
 // CachePrefix loads the keys that start with prefix, and returns a cache that follows their changes.
 //
-// ctx applies only to the first load. The cache then runs until [Cache.Close] is called or the client is closed.
+// ctx applies only to the first load, which waits for keys that a recovery hides. The cache then runs until
+// [Cache.Close] is called or the client is closed.
 func (c *Client) CachePrefix(ctx context.Context, prefix string) (*Cache, error) {
 	cache := &Cache{client: c, prefix: prefix, done: make(chan struct{}), backlogs: map[*backlog]struct{}{}}
-	source, err := cache.load(ctx)
-	for loads := 1; loads < firstLoadsMax && isInterruption(err); loads++ {
-		source, err = cache.load(ctx)
-	}
+	source, err := cache.loadFirst(ctx)
 	if err != nil {
 		return nil, err
 	}
@@ -64,8 +62,25 @@ func (c *Client) CachePrefix(ctx context.Context, prefix string) (*Cache, error)
 	return cache, nil
 }
 
-func isInterruption(err error) bool {
-	return errors.Is(err, errCacheSessionEnded) || errors.Is(err, ErrCompacted)
+func (c *Cache) loadFirst(ctx context.Context) (feed, error) {
+	for interruptions, hasWarned := 0, false; ; {
+		source, err := c.load(ctx)
+		switch {
+		case errors.Is(err, errCacheSessionEnded) || errors.Is(err, ErrCompacted):
+			if interruptions++; interruptions < firstLoadsMax {
+				continue
+			}
+		case errors.Is(err, ErrKeyHidden):
+			if !hasWarned {
+				hasWarned = true
+				c.client.warnings.Warn("cache waits for hidden keys", "prefix", c.prefix, "error", err)
+			}
+			if pauseBefore(ctx, retryPauseMax) {
+				continue
+			}
+		}
+		return source, err
+	}
 }
 
 // Get returns the value of a key, and whether the key exists. The key includes the prefix.
@@ -121,6 +136,7 @@ func (c *Cache) run(life context.Context, source feed) {
 	defer c.fail(failure(ErrClosed, codeUnavailable, RetrySafe))
 	for {
 		err := c.follow(life, source)
+		log := c.client.newFailureLog("cache not reloaded yet", "prefix", c.prefix)
 		for failures := 0; err != nil; failures++ {
 			if life.Err() != nil || errors.Is(err, ErrClosed) {
 				return
@@ -129,6 +145,7 @@ func (c *Cache) run(life context.Context, source feed) {
 			if failures == 0 {
 				c.client.config.Logger.Warn("cache not current", "prefix", c.prefix, "error", err)
 			}
+			log.record(err)
 			sleep(life, backoff(reconnectPause, reconnectPauseMax, failures))
 			source, err = c.load(life)
 		}

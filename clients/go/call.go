@@ -31,6 +31,8 @@ type call struct {
 	sentAt    time.Time
 	parts     [][]byte
 	partBytes int
+	// wasHidden is true if the latest refusal was ErrKeyHidden, which leaves a retry little time.
+	wasHidden bool
 }
 
 // answer is the result of one attempt. Exactly one field is set.
@@ -55,7 +57,7 @@ func (c *Client) call(ctx context.Context, request question, response Message) e
 	defer cancel()
 	a := calls.Get().(*call)
 	defer func() {
-		a.parts = nil
+		a.parts, a.wasHidden = nil, false
 		calls.Put(a)
 	}()
 	a.body, a.isRepeatable = appendMessage(a.body[:0], request), request.isRepeatable()
@@ -124,6 +126,9 @@ func because(err, last error) error {
 		return err
 	}
 	found := *e
+	if errors.Is(last, ErrKeyHidden) { // The member refuses just before the deadline, so that is why the time ran out.
+		found.cause = errors.Join(found.cause, last)
+	}
 	found.Detail = strings.TrimPrefix(found.Detail+"; before that: "+last.Error(), "; before that: ")
 	return &found
 }
@@ -295,7 +300,7 @@ func (s *session) cancel(a *call, isOverdue bool) bool {
 	s.appendFrame(frameHeader{kind: frameCancel, requestID: a.id}, nil)
 	s.abandon(a)
 	s.leaveLearner()
-	if isOverdue && s.lastAnswer.Before(a.sentAt) {
+	if isOverdue && !a.wasHidden && s.lastAnswer.Before(a.sentAt) {
 		s.moveOn(errors.New("no answer in time"), time.Now())
 	}
 	return true

@@ -35,10 +35,12 @@ type cleanup struct {
 	refused chan error
 }
 
+func contenderKey(name string, lease int64) string { return fmt.Sprintf("%s/%x", name, lease) }
+
 // claim reserves the lease's key for a lock name. It waits for a pending cleanup, but fails if another attempt is
 // using the key.
 func (l *Lease) claim(ctx context.Context, name string) (*claim, error) {
-	key := fmt.Sprintf("%s/%x", name, l.ID)
+	key := contenderKey(name, l.ID)
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	for l.isAlive() {
@@ -96,6 +98,7 @@ func (k *claim) leave(token int64) *cleanup {
 
 func (k *claim) clean(work *cleanup, token int64) {
 	l := k.lease
+	log := l.client.newFailureLog("lock clean-up failed", "key", k.key)
 	for attempt := 0; ; attempt++ {
 		err := k.remove(l.life, &token)
 		if err == nil {
@@ -104,7 +107,7 @@ func (k *claim) clean(work *cleanup, token int64) {
 		if l.life.Err() != nil {
 			return // The key expires with the lease.
 		}
-		l.client.config.Logger.Warn("lock clean-up failed", "key", k.key, "error", err)
+		log.record(err)
 		if !CanRetry(err) && !MayHaveHappened(err) && len(work.refused) == 0 {
 			work.refused <- err
 		}

@@ -52,7 +52,7 @@ type Config struct {
 	// defaults to 1 GiB.
 	ResponseBytesMax int
 	// Logger receives background events about sessions, fences, leases and recipes. It must not call the client.
-	// nil = nothing is logged.
+	// If nil, only the warning that a recipe makes no progress is logged, to [slog.Default].
 	Logger *slog.Logger
 }
 
@@ -62,6 +62,8 @@ type Config struct {
 // A Client connects on first use and is safe for concurrent use by multiple goroutines.
 type Client struct {
 	config Config
+	// warnings receives what the program should hear of even without a Config.Logger.
+	warnings *slog.Logger
 	// current mirrors session, so that senders can read it without holding mu.
 	current atomic.Pointer[session]
 	// This context is canceled by Close.
@@ -79,6 +81,8 @@ type Client struct {
 	token   string
 	lastID  uint64 // of requests and streams, in all sessions
 	closed  bool
+	// blockedNames holds the locks and elections that the client has warned about.
+	blockedNames map[string]bool
 }
 
 // New creates a client. It returns an error only if the configuration is invalid.
@@ -103,10 +107,11 @@ func New(config Config) (*Client, error) {
 	}
 	setDefault(&config.ResponseBytesMax, defaultResponseBytesMax)
 	setDefault(&config.Name, "zetcd-go")
+	warnings := cmp.Or(config.Logger, slog.Default())
 	setDefault(&config.Logger, slog.New(slog.DiscardHandler))
 	c := &Client{
-		config: config, dialer: newDialer(endpoints, config.Security != nil),
-		watches: map[*Watch]struct{}{}, leases: map[int64]*Lease{},
+		config: config, warnings: warnings, dialer: newDialer(endpoints, config.Security != nil),
+		watches: map[*Watch]struct{}{}, leases: map[int64]*Lease{}, blockedNames: map[string]bool{},
 	}
 	c.life, c.end = context.WithCancel(context.Background())
 	return c, nil

@@ -1,8 +1,8 @@
 // Package zetcd implements a client for zetcd's native protocol.
 //
-//	client, err := zetcd.New(zetcd.Config{Endpoints: []string{"tcp://db1:2382", "tcp://db2:2382"}})
-//	_, err = client.Put(ctx, "greeting", "hello")
-//	found, err := client.Get(ctx, "greeting")
+//	client, err := zetcd.FromDirectory("shop", zetcd.Config{}) // written by: zetcd grant shop --prefix /shop/
+//	_, err = client.Put(ctx, "/shop/greeting", "hello")
+//	found, err := client.Get(ctx, "/shop/greeting")
 //
 // A [Client] communicates with one member at a time, and fails over to the next if that member crashes, hangs, shuts
 // down or has no leader. A [Watch] resumes after a failover without missing or duplicating events. A [Lease] is kept
@@ -23,6 +23,7 @@
 // # Files
 //
 //	client, dialer      configuration; which member comes next
+//	directory           the configuration that "zetcd grant" writes
 //	membership, listing which addresses the client uses; how it learns new ones
 //	handshake           from a TCP connection to a session
 //	session, pulse      one connection to one member; whether both sides live
@@ -35,6 +36,7 @@
 //	cache               a local copy of a prefix
 //	cache_updates       tells its readers of changes
 //	claim               the key of a lock, and its clean-up
+//	warnings            why a recipe makes no progress
 //	codec, frame        bytes and messages
 //	errors              what callers are told
 //	messages, catalogue made from protocol/schema.json by "go generate"

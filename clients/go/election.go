@@ -11,12 +11,14 @@ import (
 func (c *Client) Observe(ctx context.Context, name string) iter.Seq2[KeyValue, error] {
 	return func(yield func(KeyValue, error) bool) {
 		o := observer{client: c, yield: yield}
+		log := c.newFailureLog("leader not observed", "election", name)
 		for !o.isOver {
 			err := o.follow(ctx, name)
 			if err != nil && (ctx.Err() != nil || !CanRetry(err) && !errors.Is(err, ErrCompacted)) {
 				yield(KeyValue{}, err)
 				return
 			}
+			log.record(err)
 		}
 	}
 }

@@ -57,6 +57,7 @@ func (c *Client) Lead(
 		return invalid("the function of Lead is nil")
 	}
 	t := term{client: c, name: name, options: options}
+	log := c.newFailureLog("campaign failed", "election", name)
 	for failures := 0; ; failures++ {
 		err := t.serve(ctx, work)
 		switch {
@@ -70,9 +71,8 @@ func (c *Client) Lead(
 			failures = 0
 		case !canPass(err):
 			return err
-		default:
-			c.config.Logger.Warn("campaign failed", "election", name, "error", err)
 		}
+		log.record(err)
 		sleep(ctx, backoff(reconnectPause, reconnectPauseMax, failures))
 	}
 }

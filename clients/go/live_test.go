@@ -36,7 +36,7 @@ func TestLive(t *testing.T) {
 	t.Run("lock", func(t *testing.T) { liveLock(t, c, prefix+"lock") })
 	t.Run("election", func(t *testing.T) { liveElection(t, c, prefix+"election") })
 	for name, recipe := range map[string]func(*testing.T, Config, string){
-		"lead": liveLeadAgain, "slow-leader": liveSlowLeader, "register": liveRegister,
+		"lead": liveLeadAgain, "slow-leader": liveSlowLeader, "register": liveRegister, "stranger": liveStranger,
 	} {
 		t.Run(name, func(t *testing.T) {
 			t.Parallel()

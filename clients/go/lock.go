@@ -205,17 +205,22 @@ func (o *Ownership) enqueue(ctx context.Context, value string) (bool, error) {
 		}
 	}
 	first, err := firstOf(response, 1)
-	return err == nil && first.CreateRevision == o.Token, err
+	if err != nil || first.CreateRevision == o.Token {
+		return err == nil, err
+	}
+	c.warnIfStranger(o.name, first)
+	return false, nil
 }
 
 // waitForTurn blocks until all older keys have been deleted. It keeps waiting through cluster outages.
 func (o *Ownership) waitForTurn(ctx context.Context) error {
+	log := o.lease.client.newFailureLog("queue not read", "key", o.Key)
 	for {
 		isOwner, err := o.advance(ctx)
 		if isOwner || err != nil && (ctx.Err() != nil || !CanRetry(err)) {
 			return err
 		}
-		if err != nil {
+		if log.record(err); err != nil {
 			sleep(ctx, retryPauseMax)
 		}
 	}
@@ -232,6 +237,7 @@ func (o *Ownership) advance(ctx context.Context) (bool, error) {
 		return false, err
 	}
 	if len(found.KVs) > 0 {
+		c.warnIfStranger(o.name, &found.KVs[0])
 		_, err := c.waitDeleted(ctx, string(found.KVs[0].Key), found.Header.Revision)
 		return false, err
 	}

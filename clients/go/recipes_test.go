@@ -3,6 +3,10 @@ package zetcd
 import (
 	"context"
 	"errors"
+	"log/slog"
+	"strings"
+	"sync"
+	"sync/atomic"
 	"testing"
 	"testing/synctest"
 	"time"
@@ -119,11 +123,17 @@ func liveRegister(t *testing.T, config Config, key string) {
 			t.Errorf("it was %s", got)
 		}
 		kv := must(c.Get(t.Context(), key)).KVs[0]
-		if string(kv.Value) != "here" || kv.Lease != r.LeaseID() || (kv.Lease == lease) != isSameLease {
+		if string(kv.Value) != "draining" || kv.Lease != r.LeaseID() || (kv.Lease == lease) != isSameLease {
 			t.Errorf("%+v follows the lease %d", kv, lease)
 		}
 	}
 	first := r.LeaseID()
+	if err := r.Update(t.Context(), "draining"); err != nil || string(must(c.Get(t.Context(), key)).KVs[0].Value) != "draining" {
+		t.Errorf("the value is not updated: %v", err)
+	}
+	if err := r.Update(t.Context(), strings.Repeat("x", 4<<20)); !errors.Is(err, ErrRequestTooLarge) {
+		t.Errorf("a value that is too large: %v", err)
+	}
 	must(c.Delete(t.Context(), key))
 	expectReturn(first, true)
 	if err := c.Revoke(t.Context(), first); err != nil {
@@ -133,6 +143,153 @@ func liveRegister(t *testing.T, config Config, key string) {
 	must(c.Put(t.Context(), key, "detached"))
 	if err := r.Close(t.Context()); err != nil || r.IsRegistered() || len(must(c.Get(t.Context(), key)).KVs) > 0 {
 		t.Errorf("the key outlives Close, which says %v", err)
+	}
+	if err := r.Update(t.Context(), "late"); !errors.Is(err, ErrClosed) {
+		t.Errorf("after Close: %v", err)
+	}
+}
+
+// logged collects the text of a client's warnings.
+type logged struct {
+	mu   sync.Mutex
+	text strings.Builder
+}
+
+func (l *logged) Write(line []byte) (int, error) {
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	return l.text.Write(line)
+}
+
+func (l *logged) logger() *slog.Logger {
+	return slog.New(slog.NewTextHandler(l, &slog.HandlerOptions{Level: slog.LevelWarn}))
+}
+
+func (l *logged) count(part string) int {
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	return strings.Count(l.text.String(), part)
+}
+
+func liveStranger(t *testing.T, config Config, name string) {
+	var log logged
+	other := startClient(t, config)
+	config.Logger = log.logger()
+	c := startClient(t, config)
+	lease, holder := must(c.Lease(t.Context(), time.Minute)), must(other.Lease(t.Context(), time.Minute))
+	must(holder.Lock(t.Context(), name))
+	if _, err := lease.TryLock(t.Context(), name); !errors.Is(err, ErrLocked) || log.count("no contender's") > 0 {
+		t.Errorf("behind a contender: %v, with %d warnings", err, log.count("no contender's"))
+	}
+	r := must(other.Register(t.Context(), name+"/host-1", "", RegisterOptions{}))
+	turns, ended := startLeading(t.Context(), t, c, name, LeadOptions{})
+	eventually(t, func() bool { return log.count("key="+name+"/host-1") > 0 })
+	if err := holder.Close(t.Context()); err != nil {
+		t.Fatal(err)
+	}
+	if _, err := lease.TryLock(t.Context(), name); !errors.Is(err, ErrLocked) {
+		t.Errorf("behind the registration: %v", err)
+	}
+	if err := r.Close(t.Context()); err != nil {
+		t.Fatal(err)
+	}
+	(<-turns).result <- nil
+	if err := <-ended; err != nil || log.count("no contender's") != 1 {
+		t.Errorf("%v, with %d warnings", err, log.count("no contender's"))
+	}
+}
+
+func TestARegistrationWritesAFailedUpdateLater(t *testing.T) {
+	t.Parallel()
+	var puts atomic.Int32
+	written := make(chan string, 10)
+	c := startClient(t, Config{}, startGateway(t, func(p *peer, h frameHeader, m Message) {
+		switch m := m.(type) {
+		case *LeaseGrantRequest:
+			p.send(frameRes, h.requestID, &LeaseGrantResponse{Header: testHeader, ID: 11, TTL: 6})
+		case *LeaseKeepAliveRequest:
+			p.send(frameRes, h.requestID, &LeaseKeepAliveResponse{Header: testHeader, ID: 11, TTL: 60})
+		case *RangeRequest:
+			p.send(frameRes, h.requestID, &RangeResponse{Header: testHeader, KVs: []KeyValue{{Lease: 11}}})
+		case *PutRequest:
+			if n := puts.Add(1); n > 1 && n < 6 {
+				p.refuse(h.requestID, ErrNoSpace)
+				return
+			}
+			p.send(frameRes, h.requestID, &PutResponse{Header: testHeader})
+			written <- string(m.Value)
+		}
+	}))
+	r := must(c.Register(t.Context(), "a", "ready", RegisterOptions{}))
+	if err := r.Update(t.Context(), "draining"); !errors.Is(err, ErrNoSpace) {
+		t.Errorf("Update says %v", err)
+	}
+	if got := <-written + " " + <-written; got != "ready draining" {
+		t.Errorf("it wrote %s", got)
+	}
+}
+
+func TestLeadWarnsOnceWhenItKeepsFailing(t *testing.T) {
+	t.Parallel()
+	var log logged
+	var afterWarning atomic.Int32
+	c := startClient(t, Config{Logger: log.logger()}, startGateway(t, func(p *peer, h frameHeader, m Message) {
+		if log.count("campaign failed") > 0 && afterWarning.Add(1) > 2 {
+			p.refuse(h.requestID, ErrPermissionDenied)
+		} else if m != nil {
+			p.refuse(h.requestID, ErrNoSpace)
+		}
+	}))
+	_, ended := startLeading(t.Context(), t, c, "e", LeadOptions{})
+	if <-ended; log.count(ErrNoSpace.Text) != 1 {
+		t.Errorf("it has warned %d times", log.count(ErrNoSpace.Text))
+	}
+}
+
+func TestOnlyFailuresThatPersistAreAWarning(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		var log logged
+		failures := must(New(Config{Logger: log.logger()})).newFailureLog("failed", "key", "a")
+		for _, step := range []struct{ seconds, warnings int }{{4, 0}, {4, 0}, {60, 1}, {60, 2}} {
+			for range step.seconds {
+				failures.record(ErrNoSpace)
+				time.Sleep(time.Second)
+			}
+			if failures.record(nil); log.count("failed") != step.warnings {
+				t.Errorf("%+v: %d", step, log.count("failed"))
+			}
+		}
+	})
+}
+
+func TestANewCacheWaitsForHiddenKeysAtOneMember(t *testing.T) {
+	t.Parallel()
+	var log logged
+	var isHidden atomic.Bool
+	isHidden.Store(true)
+	var refusedSince atomic.Pointer[time.Time]
+	hiding := func(p *peer, h frameHeader, m Message) {
+		switch m.(type) {
+		case *RangeRequest:
+			if refusedSince.CompareAndSwap(nil, new(time.Now())); isHidden.Load() {
+				p.refuse(h.requestID, ErrKeyHidden)
+			} else {
+				p.send(frameRes, h.requestID, &RangeResponse{Header: testHeader, KVs: []KeyValue{{Key: []byte("a")}}})
+			}
+			// This outlasts the timeout, and the time for which a client keeps any session.
+			isHidden.Store(time.Since(*refusedSince.Load()) < 3*time.Second)
+		case *watchCreateRequest:
+			p.send(frameWatch, h.requestID, &WatchResponse{Header: testHeader, Created: true, Sequence: 1})
+		}
+	}
+	first, second := startGateway(t, hiding), startGateway(t, hiding)
+	first.limits.Features = []string{featureNeedLeader}
+	c := startClient(t, Config{Timeout: 2 * time.Second, Logger: log.logger()}, first, second)
+	if cache := must(c.CachePrefix(t.Context(), "a")); cache.Len() != 1 || log.count("session ended") > 0 {
+		t.Errorf("it has %d keys, after %d sessions have ended", cache.Len(), log.count("session ended"))
+	}
+	if log.count("waits for hidden keys") != 1 {
+		t.Errorf("it has warned %d times", log.count("waits for hidden keys"))
 	}
 }
 

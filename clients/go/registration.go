@@ -22,8 +22,10 @@ type RegisterOptions struct {
 // Registration is a key whose lease is renewed in the background, and which is written again if it is lost. It is safe
 // for concurrent use.
 type Registration struct {
-	client     *Client
-	key, value string
+	client *Client
+	key    string
+	// value is what the program has set last. written is the same pointer once the cluster is known to have it.
+	value, written atomic.Pointer[string]
 	// options.TTL is the granted TTL once there is a lease. Only the goroutine that renews uses it.
 	options  RegisterOptions
 	life     context.Context
@@ -45,7 +47,8 @@ func (c *Client) Register(ctx context.Context, key, value string, options Regist
 	if err := checkDuration("RegisterOptions.TTL", options.TTL, time.Second); err != nil {
 		return nil, err
 	}
-	r := &Registration{client: c, key: key, value: value, options: options}
+	r := &Registration{client: c, key: key, options: options}
+	r.value.Store(&value)
 	if err := r.register(ctx); err != nil {
 		if id := r.LeaseID(); id != 0 {
 			brief, cancel := context.WithTimeout(context.WithoutCancel(ctx), abandonTime)
@@ -59,8 +62,24 @@ func (c *Client) Register(ctx context.Context, key, value string, options Regist
 	return r, nil
 }
 
-// LeaseID returns the current lease, which may change when a lost registration is restored. To change the key's value,
-// put it with [WithLease]. A plain put detaches the lease until the next renewal.
+// Update changes the key's value, and the value with which a lost key is written again. If it fails with an error that
+// can pass, such as an outage, the registration writes the value as soon as it can.
+func (r *Registration) Update(ctx context.Context, value string) error {
+	if r.life.Err() != nil {
+		return failure(ErrClosed, codeUnavailable, RetrySafe)
+	}
+	before := r.value.Swap(&value)
+	err := r.write(ctx)
+	if errors.Is(err, ErrLeaseNotFound) {
+		return nil // The next renewal notices the loss.
+	}
+	if err != nil && !canPass(err) {
+		r.value.CompareAndSwap(&value, before)
+	}
+	return err
+}
+
+// LeaseID returns the current lease, which may change when a lost registration is restored.
 func (r *Registration) LeaseID() int64 { return r.leaseID.Load() }
 
 // IsRegistered reports whether the lease is still valid and the key existed at the last renewal.
@@ -113,11 +132,25 @@ func (r *Registration) register(ctx context.Context) error {
 	if err != nil {
 		return err
 	}
-	if _, err := c.Put(ctx, r.key, r.value, WithLease(r.LeaseID())); err != nil {
+	if err := r.write(ctx); err != nil {
 		return err
 	}
 	r.setExpiry(begun.Add(r.options.TTL))
 	return nil
+}
+
+// write puts the value. If that has changed meanwhile, it puts it again, because it may have overtaken the newer write.
+func (r *Registration) write(ctx context.Context) error {
+	for {
+		value := r.value.Load()
+		if _, err := r.client.Put(ctx, r.key, *value, WithLease(r.LeaseID())); err != nil {
+			r.written.Store(nil)
+			return err
+		}
+		if r.written.Store(value); r.value.Load() == value {
+			return nil
+		}
+	}
 }
 
 func (r *Registration) maintain() {
@@ -130,6 +163,7 @@ func (r *Registration) maintain() {
 }
 
 func (r *Registration) renewUntilLost() {
+	log := r.client.newFailureLog("registration not renewed", "key", r.key)
 	for pause := untilRenewal(r.options.TTL, r.remaining()); ; {
 		sleep(r.life, min(pause, r.remaining()))
 		if !r.IsRegistered() {
@@ -137,11 +171,12 @@ func (r *Registration) renewUntilLost() {
 		}
 		switch err := r.renew(); {
 		case err == nil:
+			log.record(nil)
 			pause = untilRenewal(r.options.TTL, r.remaining())
 		case errors.Is(err, ErrLeaseNotFound):
 			r.setExpiry(time.Time{})
-		default:
-			r.client.config.Logger.Info("registration not renewed", "key", r.key, "error", err)
+		case r.life.Err() == nil:
+			log.record(err)
 			pause = renewPause
 		}
 	}
@@ -156,7 +191,10 @@ func (r *Registration) renew() error {
 		return err
 	}
 	r.setExpiry(begun.Add(time.Duration(renewed.TTL) * time.Second))
-	return r.checkKey(ctx)
+	if err := r.checkKey(ctx); err != nil || r.written.Load() == r.value.Load() {
+		return err
+	}
+	return r.write(ctx)
 }
 
 // checkKey notices if the key was deleted, and attaches the lease again if a put removed it. It does nothing without
@@ -178,12 +216,13 @@ func (r *Registration) checkKey(ctx context.Context) error {
 }
 
 func (r *Registration) restore() {
+	log := r.client.newFailureLog("registration not restored yet", "key", r.key)
 	for r.life.Err() == nil {
 		err := r.register(r.life)
-		if err == nil {
+		if err == nil || r.life.Err() != nil {
 			return
 		}
-		r.client.config.Logger.Info("registration not restored yet", "key", r.key, "error", err)
+		log.record(err)
 		sleep(r.life, renewPause)
 	}
 }

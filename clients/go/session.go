@@ -354,8 +354,12 @@ func (s *session) receiveError(id uint64, body []byte) error {
 		s.learnerRefusal = refusal.like(refusal.Detail, RetrySafe)
 		s.answer(id, answer{refusal: s.learnerRefusal})
 	case s.inflight[id] != nil:
+		isHidden := errors.Is(refusal, ErrKeyHidden)
+		s.inflight[id].wasHidden = isHidden
 		s.answer(id, answer{refusal: refusal})
-		if refusal.Code == codeUnavailable {
+		if isHidden { // The member serves, and the others hide the key too.
+			s.lastAnswer, s.unavailable = time.Now(), 0
+		} else if refusal.Code == codeUnavailable {
 			if s.unavailable++; s.unavailable >= unavailableMax {
 				s.moveOn(refusal, time.Now())
 			}

@@ -128,7 +128,7 @@ func read(file, kind string) ([]Key, error) {
 		return nil, fmt.Errorf("curve: %w", err)
 	}
 	var found []Key
-	lines := bufio.NewScanner(bytes.NewReader(text))
+	lines := bufio.NewScanner(bytes.NewReader(bytes.TrimPrefix(text, []byte("\ufeff"))))
 	for number := 1; lines.Scan(); number++ {
 		words := strings.Fields(lines.Text())
 		if len(words) < 2 || words[0] != kind {

@@ -1,14 +1,15 @@
 /**
  * A service that stays registered, caches its settings, and works while it is the leader.
- * Usage: node examples/service.ts ENDPOINTS NAME
+ * Usage: node examples/service.ts CLUSTER NAME
+ * CLUSTER is the directory from `zetcd grant`, or the URLs of a development cluster.
  */
 import { setTimeout as sleep } from "node:timers/promises";
 
 import { Client, type Leadership } from "zetcd";
 
-const [endpoints, name = ""] = process.argv.slice(2);
-if (endpoints === undefined || name === "") {
-  console.error("usage: service.ts ENDPOINTS NAME");
+const [cluster, name = ""] = process.argv.slice(2);
+if (cluster === undefined || name === "") {
+  console.error("usage: service.ts DIRECTORY|URLS NAME");
   process.exit(2);
 }
 
@@ -20,7 +21,10 @@ for (const signal of ["SIGINT", "SIGTERM"]) {
 }
 
 try {
-  using client = new Client({ endpoints, log: console.error });
+  const log = console.error;
+  using client = cluster.includes("://")
+    ? new Client({ endpoints: cluster, log })
+    : Client.fromDirectory(cluster, { log });
   await using registration = await client.register(`services/${name}`, name, { ttl: 10, signal: stop.signal });
   console.error(`registered as ${registration.key.toString()}`);
   using settings = await client.cachePrefix("settings/", { signal: stop.signal });

@@ -9,13 +9,14 @@ import { only } from "./arguments.js";
 import { Backlog, valueOf, type CacheChange } from "./backlog.js";
 import type { Context } from "./claim.js";
 import { backoff, PAUSE_MS } from "./connector.js";
-import { closed, ZetcdError } from "./errors.js";
+import { closed, hasReason, ZetcdError } from "./errors.js";
 import { messageOf } from "./log.js";
 import type { WatchResponse } from "./messages.js";
 import { CALL_OPTIONS, type CallOptions } from "./options.js";
 import { bytesOf, withKeys } from "./requests.js";
 import type { Bytes } from "./schema.js";
 import type { Session } from "./session.js";
+import { FailureLog } from "./warnings.js";
 import type { Watch } from "./watch.js";
 
 /** The number of keys per request, so that one timeout suits a prefix of any size. */
@@ -43,6 +44,7 @@ export class PrefixCache implements Iterable<[Buffer, Buffer]> {
   readonly #life = new AbortController();
   readonly #patience: Required<CallOptions>;
   readonly #forgetSignal: () => void;
+  readonly #failureLog: FailureLog;
   readonly #backlogs = new Set<Backlog>();
   readonly #waiting = new Set<() => void>();
   /** Latin-1 texts compare by content, cannot be modified by a reader, and keep no response in memory. */
@@ -56,6 +58,9 @@ export class PrefixCache implements Iterable<[Buffer, Buffer]> {
     this.#context = context;
     this.#session = session;
     this.#prefix = bytesOf(prefix);
+    this.#failureLog = new FailureLog(context.settings, "cache not reloaded yet", {
+      prefix: this.#prefix.toString(),
+    });
     this.#patience = { timeout, signal: this.#life.signal };
     this.#forgetSignal = onAbort(signal, () => {
       this.#end(signal?.reason);
@@ -65,14 +70,21 @@ export class PrefixCache implements Iterable<[Buffer, Buffer]> {
   /** Resolves once the prefix is loaded. */
   static async open(context: Context, session: Session, prefix: Bytes, options: CallOptions): Promise<PrefixCache> {
     const cache = new PrefixCache(context, session, prefix, options);
-    for (let loads = 1; ; loads++) {
+    for (let interruptions = 0, hasWarned = false; ;) {
       const { ending } = session;
       try {
         void cache.#run(await cache.#load(ending), ending);
         return cache;
       } catch (error) {
+        if (hasReason(error, "KeyHidden")) {
+          const fields = { prefix: cache.#prefix.toString(), error: messageOf(error) };
+          if (!hasWarned) context.settings.visibleLog("warn", "cache waits for hidden keys", fields);
+          hasWarned = true;
+          // The request has retried until its timeout, so there is no need to pause.
+          continue;
+        }
         const isInterrupted = error instanceof ZetcdError && (error === ending.reason || error.reason === "Compacted");
-        if (isInterrupted && loads < FIRST_LOADS_MAX) continue;
+        if (isInterrupted && ++interruptions < FIRST_LOADS_MAX) continue;
         cache.close();
         throw error;
       }
@@ -201,6 +213,7 @@ export class PrefixCache implements Iterable<[Buffer, Buffer]> {
     this.#values = values;
     this.#revision = revision;
     this.#error = undefined;
+    this.#failureLog.reset();
     this.#tell();
     return watch;
   }
@@ -241,6 +254,7 @@ export class PrefixCache implements Iterable<[Buffer, Buffer]> {
     if (this.#life.signal.aborted) return;
     const fields = { prefix: this.#prefix.toString(), error: messageOf(error) };
     if (this.isCurrent) this.#context.settings.log("warn", "cache not current", fields);
+    this.#failureLog.record(error);
     this.#error = error;
     this.#tell();
   }

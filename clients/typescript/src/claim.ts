@@ -9,9 +9,9 @@ import type { Client } from "./client.js";
 import { backoff } from "./connector.js";
 import { ZetcdError } from "./errors.js";
 import type { Lease } from "./lease.js";
-import { messageOf } from "./log.js";
 import type { CallOptions, Settings } from "./options.js";
 import { compare, op } from "./requests.js";
+import { FailureLog } from "./warnings.js";
 
 /** Interval in milliseconds between checks for a key that a delayed request may still create. */
 const SWEEP_MS = 2000;
@@ -60,14 +60,15 @@ export class Cleanup {
     });
   }
 
-  async #run({ log }: Settings, key: Buffer, step: () => Promise<void>, isOver: () => boolean): Promise<boolean> {
+  async #run(settings: Settings, key: Buffer, step: () => Promise<void>, isOver: () => boolean): Promise<boolean> {
+    const failureLog = new FailureLog(settings, "lock clean-up failed", { key: key.toString() });
     for (let attempt = 0; !isOver(); attempt++) {
       try {
         await step();
         return true;
       } catch (error) {
         if (!(error instanceof ZetcdError) || error.reason === "ClientClosed" || isOver()) break;
-        log("warn", "lock clean-up failed", { key: key.toString(), error: messageOf(error) });
+        failureLog.record(error);
         if (error.outcome === "none" && !error.retryable) for (const fail of this.#refusals) fail(error);
       }
       await sleep(backoff(RETRY_MS, attempt), undefined, { ref: false });

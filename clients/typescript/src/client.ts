@@ -1,12 +1,13 @@
 /** The public client API. */
 import { onAbort } from "./abort.js";
-import { flag, only, required } from "./arguments.js";
+import { only, required } from "./arguments.js";
 import { PrefixCache } from "./cache.js";
 import { Call } from "./call.js";
 import type { Context } from "./claim.js";
 import { fieldsOf } from "./codec.js";
 import { Dialer } from "./connection.js";
 import { now } from "./connector.js";
+import { withDirectory } from "./directory.js";
 import { closed } from "./errors.js";
 import { Candidate, type LeaderWork, type LeadOptions } from "./lead.js";
 import { Lease } from "./lease.js";
@@ -24,6 +25,7 @@ import type {
 } from "./messages.js";
 import {
   CALL_OPTIONS,
+  CLIENT_OPTIONS,
   milliseconds,
   settingsOf,
   split,
@@ -51,25 +53,13 @@ import type { Bytes } from "./schema.js";
 import { Session } from "./session.js";
 import { Watch } from "./watch.js";
 
-/** Interval in milliseconds between checks that the member serving a watch has a leader. */
-const LEADER_CHECK_MS = 3000;
-
-export interface WatchOptions
-  extends
-    KeyRange,
-    CallOptions,
-    Omit<WatchCreateRequest, "kind" | "streamId" | "watchId" | "key" | "rangeEnd" | "fragment"> {
-  /**
-   * If true, the client checks every 3 s that the member has a leader, and fails over if it does not. Only members
-   * older than 0.13.0 need this, because later ones tell the client.
-   */
-  readonly requireLeader?: boolean;
-}
+export type WatchOptions = KeyRange &
+  CallOptions &
+  Omit<WatchCreateRequest, "kind" | "streamId" | "watchId" | "key" | "rangeEnd" | "fragment">;
 
 const WATCH_OPTIONS = [
   ...KEY_RANGE,
   ...fieldsOf("WatchCreateRequest", "streamId", "watchId", "key", "rangeEnd", "fragment"),
-  "requireLeader",
 ];
 
 /**
@@ -95,6 +85,14 @@ export class Client {
       leases: new Map(),
       missedFences,
     };
+  }
+
+  /**
+   * Creates a client from the directory that `zetcd grant` has written, with its endpoints, keys and login. `options`
+   * take precedence over the directory.
+   */
+  static fromDirectory(path: string, options: ClientOptions = {}): Client {
+    return new Client(withDirectory(path, only("fromDirectory", options, CLIENT_OPTIONS)));
   }
 
   /** The endpoint of the current or most recently used member. */
@@ -148,22 +146,15 @@ export class Client {
 
   /** Starts a watch. Resolves once the server has created the watch, so no later change can be missed. */
   async watch(key: Bytes, options: WatchOptions = {}): Promise<Watch> {
-    const [{ requireLeader, ...fields }, { timeout = this.#settings.timeout, signal }] = split(
-      "watch",
-      options,
-      WATCH_OPTIONS,
-    );
-    const isGuarded = flag("requireLeader", requireLeader);
+    const [fields, { timeout = this.#settings.timeout, signal }] = split("watch", options, WATCH_OPTIONS);
     const request = { kind: "WatchCreateRequest", ...withKeys(key, fields), fragment: true } as const;
     const patience = { timeout: milliseconds("timeout", timeout), ...(signal && { signal }) };
-    const watch = await Watch.open(this.#session, request, patience);
-    if (isGuarded) this.#guard(watch);
-    return watch;
+    return Watch.open(this.#session, request, patience);
   }
 
   /**
    * Loads the keys that start with `prefix`, and resolves to a cache that follows their changes. `timeout` applies to
-   * each request, and aborting `signal` closes the cache.
+   * each request, but not to the wait for keys that a recovery hides. Aborting `signal` closes the cache.
    */
   cachePrefix(prefix: Bytes, options: CallOptions = {}): Promise<PrefixCache> {
     return PrefixCache.open(this.#context, this.#session, prefix, options);
@@ -264,23 +255,5 @@ export class Client {
 
   [Symbol.dispose](): void {
     this.close();
-  }
-
-  #guard(watch: Watch): void {
-    let leaderless = 0;
-    const timer = setInterval(() => {
-      if (watch.isClosed) {
-        clearInterval(timer);
-        return;
-      }
-      this.call({ kind: "StatusRequest" }, { timeout: LEADER_CHECK_MS }).then(
-        ({ leader }) => {
-          leaderless = leader === 0n ? leaderless + 1 : 0;
-          if (leaderless >= 2) this.#session.leave("it has no leader");
-        },
-        // Ignore errors, because failover from an unresponsive member is handled elsewhere.
-        () => undefined,
-      );
-    }, LEADER_CHECK_MS).unref();
   }
 }

@@ -81,6 +81,23 @@ export function hasReason(error: unknown, ...reasons: readonly ErrorReason[]): b
   return error instanceof ZetcdError && reasons.includes(error.reason);
 }
 
+/** Errors that a later attempt can overcome, although repeating the same request would not. */
+const PASSING: readonly ErrorReason[] = [
+  "LeaseNotFound",
+  "MutexSessionExpired",
+  "ElectionNotLeader",
+  "IsStandby",
+  "Compacted",
+  "WatchCanceled",
+];
+
+/** Returns whether a recipe that starts over can outlast `error`. */
+export function canPass(error: ZetcdError): boolean {
+  if (error.reason === "NotConnected") return error.retryable;
+  const isOutage = error.outcome === "unknown" || error.code === UNAVAILABLE || error.code === RESOURCE_EXHAUSTED;
+  return error.retryable || isOutage || hasReason(error, ...PASSING);
+}
+
 export type Retry = "safe" | "ambiguous" | "never";
 
 /** An error that a server sent in an ERR frame. */

@@ -93,7 +93,7 @@ function keysIn(file: string, kind: string): string[] {
   try {
     text = readFileSync(file, "utf8");
   } catch (error) {
-    throw invalidArgument(`curve: ${messageOf(error)}`, error);
+    throw invalidArgument(`curve: cannot read ${file}: ${messageOf(error)}`, error);
   }
   const found = text.split("\n").flatMap((line, index) => {
     const [first, key = ""] = line.trim().split(/\s+/);

@@ -7,33 +7,17 @@ import { onAbort, pause } from "./abort.js";
 import { callable, only } from "./arguments.js";
 import type { Context } from "./claim.js";
 import { backoff, now, PAUSE_MS } from "./connector.js";
-import {
-  hasReason,
-  invalidArgument,
-  RESOURCE_EXHAUSTED,
-  UNAUTHENTICATED,
-  UNAVAILABLE,
-  ZetcdError,
-  type ErrorReason,
-} from "./errors.js";
+import { canPass, invalidArgument, UNAUTHENTICATED, ZetcdError } from "./errors.js";
 import { Lease } from "./lease.js";
 import type { Leadership } from "./lock.js";
 import { messageOf } from "./log.js";
 import { bytesOf } from "./requests.js";
 import type { Bytes } from "./schema.js";
 import type { Session } from "./session.js";
+import { FailureLog } from "./warnings.js";
 
 const TTL_SECONDS = 20;
 const GRACE_SHARE = 1 / 5;
-/** Errors that a later attempt can overcome, although repeating the same request would not. */
-const PASSING: readonly ErrorReason[] = [
-  "LeaseNotFound",
-  "MutexSessionExpired",
-  "ElectionNotLeader",
-  "IsStandby",
-  "Compacted",
-  "WatchCanceled",
-];
 
 export interface LeadOptions {
   /** The value that observers of the election see. Empty by default. */
@@ -63,6 +47,7 @@ export class Candidate<Result> {
   readonly #grace: number | undefined;
   /** Aborted when the caller cancels or the client is closed. */
   readonly #life: AbortSignal;
+  readonly #failureLog: FailureLog;
   /** Number of attempts that have failed since the function last ran. */
   #failures = 0;
   /** The lease of the latest campaign. */
@@ -77,6 +62,7 @@ export class Candidate<Result> {
     this.#context = context;
     this.#session = session;
     this.#name = bytesOf(name);
+    this.#failureLog = new FailureLog(context.settings, "campaigning again", { election: this.#name.toString() });
     this.#work = work;
     this.#value = bytesOf(value);
     this.#ttl = ttl;
@@ -92,7 +78,7 @@ export class Candidate<Result> {
       } catch (error) {
         this.#life.throwIfAborted();
         if (!this.#canPass(error)) throw error;
-        this.#warn("campaigning again", error);
+        this.#failureLog.record(error);
         await pause(backoff(PAUSE_MS, this.#failures++), this.#life);
         continue;
       }
@@ -128,6 +114,7 @@ export class Candidate<Result> {
       term.abort(error);
     });
     this.#failures = 0;
+    this.#failureLog.reset();
     lease.persist();
     const warn = (): void => {
       this.#warn("the lease may have expired before the leader's function ended", lease.signal.reason ?? expiring());
@@ -180,11 +167,9 @@ export class Candidate<Result> {
 
   #canPass(error: unknown): boolean {
     if (!(error instanceof ZetcdError)) return false;
-    if (error.reason === "NotConnected") return error.retryable;
     // A client without a password cannot replace its token.
     if (error.code === UNAUTHENTICATED || error.reason === "AuthOldRevision") return this.#session.login.hasUser;
-    const isOutage = error.outcome === "unknown" || error.code === UNAVAILABLE || error.code === RESOURCE_EXHAUSTED;
-    return error.retryable || isOutage || hasReason(error, ...PASSING);
+    return canPass(error);
   }
 
   #warn(message: string, error: unknown): void {

@@ -12,6 +12,7 @@ import type { Compare, KeyValue, TxnResponse } from "./messages.js";
 import { CALL_OPTIONS, milliseconds, split, type CallOptions } from "./options.js";
 import { bytesOf, compare, op, type Txn } from "./requests.js";
 import type { Bytes } from "./schema.js";
+import { FailureLog, warnOfStranger } from "./warnings.js";
 
 const TTL_SECONDS = 60;
 /** Number of times a transaction is attempted before an unknown outcome is reported to the caller. */
@@ -125,7 +126,7 @@ export class Contender {
   ) {
     this.#client = context.client;
     this.#prefix = prefix;
-    this.key = Buffer.concat([this.#prefix, Buffer.from(lease.id.toString(16))]);
+    this.key = this.#keyOf(lease.id);
   }
 
   static async enter(context: Context, name: Bytes, options: LockOptions): Promise<Contender> {
@@ -215,30 +216,47 @@ export class Contender {
       const rewrite = { if: [compare.createRevision(key, "=", this.#token)], then: [write] };
       if (!(await transact(this.#client, rewrite, { signal })).succeeded) throw expired();
     }
-    return firstOf(response, 1)?.createRevision === this.#token;
+    const first = firstOf(response, 1);
+    if (first?.createRevision === this.#token) return true;
+    if (first !== undefined) this.#warnIfStranger(first);
+    return false;
   }
 
   /** Waits until all older keys have been deleted. The wait continues through cluster outages. */
   async #waitForOthers(signal: AbortSignal): Promise<void> {
     const earlier = { ...YOUNGEST, signal, maxCreateRevision: this.#token - 1n };
+    const failureLog = new FailureLog(this.context.settings, "queue not read", { key: this.key.toString() });
     for (;;) {
       try {
         const { header, kvs } = await this.#client.range(this.#prefix, earlier);
-        if (kvs[0] !== undefined) await this.#deleted(kvs[0].key, header.revision, { signal });
+        failureLog.reset();
+        if (kvs[0] !== undefined) await this.#deleted(kvs[0], header.revision, { signal });
         else if ((await this.#client.get(this.key, { signal }))?.createRevision === this.#token) return;
         else throw expired();
       } catch (error) {
         signal.throwIfAborted();
         if (!(error instanceof ZetcdError) || !error.retryable) throw error;
+        failureLog.record(error);
         await pause(RETRY_MS, signal);
       }
     }
   }
 
-  async #deleted(key: Buffer, revision: bigint, end: CallOptions): Promise<void> {
+  #keyOf(leaseId: bigint): Buffer {
+    return Buffer.concat([this.#prefix, Buffer.from(leaseId.toString(16))]);
+  }
+
+  /** A key that is no contender's still counts, as in etcd's recipes. */
+  #warnIfStranger({ key, lease }: KeyValue): void {
+    if (key.equals(this.#keyOf(lease))) return;
+    warnOfStranger(this.context.settings, this.#prefix.subarray(0, -1).toString(), key.toString());
+  }
+
+  async #deleted(ahead: KeyValue, revision: bigint, end: CallOptions): Promise<void> {
+    this.#warnIfStranger(ahead);
     const options = { ...end, startRevision: revision + 1n, filters: ["NOPUT"], progressNotify: true } as const;
     try {
-      for await (const _ of await this.#client.watch(key, options)) return;
+      for await (const _ of await this.#client.watch(ahead.key, options)) return;
     } catch (error) {
       // After a compaction, return so that the caller rechecks the queue.
       if (!(error instanceof WatchCompactedError)) throw error;

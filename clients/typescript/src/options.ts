@@ -3,7 +3,7 @@ import { TIMER_MS_MAX } from "./abort.js";
 import { flag, only } from "./arguments.js";
 import { invalidArgument } from "./errors.js";
 import { keySource, type CurveFiles, type CurveOptions, type Keys } from "./keys.js";
-import { detached, type Log } from "./log.js";
+import { detached, emitWarning, type Log } from "./log.js";
 
 /** The default address on which a member listens for native protocol clients. */
 export const DEFAULT_ENDPOINT = "tcp://127.0.0.1:2382";
@@ -31,7 +31,10 @@ export interface ClientOptions {
   readonly curve?: CurveOptions | CurveFiles;
   /** The name that identifies this client in the server logs. */
   readonly name?: string;
-  /** Receives background events about sessions, fences and lost leases. If omitted, nothing is logged. */
+  /**
+   * Receives background events about sessions, fences, leases and recipes. If omitted, only the warning that a recipe
+   * makes no progress is logged, with `process.emitWarning`.
+   */
   readonly log?: Log;
 }
 
@@ -47,7 +50,7 @@ export interface CallOptions {
 }
 
 export const CALL_OPTIONS = ["timeout", "signal"] as const;
-const CLIENT_OPTIONS = [
+export const CLIENT_OPTIONS = [
   "endpoints",
   "follow",
   "timeout",
@@ -71,6 +74,8 @@ export interface Settings {
   /** Returns the current keys. */
   readonly keys: (() => Keys) | undefined;
   readonly log: Log;
+  /** Like `log`, but it does not discard events if the program has no hook. */
+  readonly visibleLog: Log;
   readonly name: string;
 }
 
@@ -95,6 +100,7 @@ export function settingsOf(options: ClientOptions): Settings {
     token: options.token ?? "",
     keys: options.curve === undefined ? undefined : keySource(options.curve, log),
     log,
+    visibleLog: options.log ? log : emitWarning,
     name: options.name ?? "zetcd-node/0.15.0",
   };
 }

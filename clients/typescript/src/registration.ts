@@ -4,14 +4,15 @@
  * Invariant: calls to `onLost` and `onRestored` alternate, starting with `onLost`.
  */
 import { pause } from "./abort.js";
-import { callable } from "./arguments.js";
+import { callable, only } from "./arguments.js";
 import type { Context } from "./claim.js";
-import { hasReason } from "./errors.js";
+import { canPass, hasReason, ZetcdError } from "./errors.js";
 import { Lease, RENEW_SHARE, RETRY_MS } from "./lease.js";
 import { messageOf } from "./log.js";
-import { split, type CallOptions } from "./options.js";
+import { CALL_OPTIONS, split, type CallOptions } from "./options.js";
 import { bytesOf, compare, op } from "./requests.js";
 import type { Bytes } from "./schema.js";
+import { FailureLog } from "./warnings.js";
 
 const TTL_SECONDS = 10;
 /** How long a failed `register` waits for its lease to be revoked. After that, this continues in the background. */
@@ -31,11 +32,13 @@ export interface RegisterOptions extends CallOptions {
 export class Registration {
   readonly key: Buffer;
   readonly #context: Context;
-  readonly #value: Buffer;
   readonly #stop = new AbortController();
   /** Aborted when the registration or the client is closed. */
   readonly #life: AbortSignal;
   #lease: Lease;
+  /** What the program has set last. `#written` is the same object once the cluster is known to have it. */
+  #value: Buffer;
+  #written: Buffer | undefined;
   #hasKey = true;
   #maintaining: Promise<void> | undefined;
   #closing: Promise<void> | undefined;
@@ -75,6 +78,25 @@ export class Registration {
     return this.#hasKey && !this.#lease.isLost && !this.#life.aborted;
   }
 
+  /**
+   * Changes the key's value, and the value with which a lost key is written again. If this fails with an error that can
+   * pass, such as an outage, the registration writes the value as soon as it can.
+   */
+  async update(value: Bytes, options: CallOptions = {}): Promise<void> {
+    only("update", options, CALL_OPTIONS);
+    if (this.#life.aborted) throw new ZetcdError("ClientClosed", "the registration is closed", { code: 1 });
+    const [before, given] = [this.#value, bytesOf(value)];
+    this.#value = given;
+    try {
+      await this.#write(options);
+    } catch (error) {
+      // The next renewal notices the loss.
+      if (hasReason(error, "LeaseNotFound")) return;
+      if (error instanceof ZetcdError && !canPass(error) && this.#value === given) this.#value = before;
+      throw error;
+    }
+  }
+
   /** Deletes the key, or lets it expire if the client is closed or the cluster does not answer within its timeout. */
   close(): Promise<void> {
     return (this.#closing ??= this.#deregister());
@@ -89,7 +111,7 @@ export class Registration {
     await this.#maintaining;
     const signal = AbortSignal.timeout(Math.ceil(this.#context.settings.timeout));
     const warn = (error: unknown): void => {
-      this.#log("warn", "registration not removed", error);
+      this.#warn("registration not removed", error);
     };
     await this.#checkKey({ signal }).catch(warn);
     await this.#lease.revoke({ signal }).catch(warn);
@@ -108,9 +130,16 @@ export class Registration {
 
   async #checkUntilLost(): Promise<void> {
     const signal = AbortSignal.any([this.#life, this.#lease.signal]);
+    const failureLog = this.#failureLog("registration not renewed");
     while (await pause(this.#lease.ttl * 1000 * RENEW_SHARE, signal)) {
-      // An error proves nothing about the key. If it lasts, the lease is lost too.
-      if (!(await this.#checkKey({ signal }).catch(() => true))) return;
+      try {
+        if (!(await this.#checkKey({ signal }))) return;
+        if (this.#written !== this.#value) await this.#write({ signal });
+        failureLog.reset();
+      } catch (error) {
+        // An error proves nothing about the key. If it lasts, the lease is lost too.
+        if (!signal.aborted) failureLog.record(error);
+      }
     }
   }
 
@@ -133,6 +162,7 @@ export class Registration {
 
   async #restore(): Promise<void> {
     const options = { signal: this.#life };
+    const failureLog = this.#failureLog("registration not restored yet");
     do {
       try {
         if (this.#lease.isLost) this.#lease = await this.#lease.successor(options);
@@ -140,24 +170,38 @@ export class Registration {
         return;
       } catch (error) {
         if (hasReason(error, "LeaseNotFound")) this.#lease.end(messageOf(error));
-        if (!this.#life.aborted) this.#log("info", "registration not restored yet", error);
+        if (!this.#life.aborted) failureLog.record(error);
       }
     } while (await pause(RETRY_MS, this.#life));
   }
 
+  /** Puts the value. If that has changed meanwhile, it puts it again, because it may have overtaken the newer write. */
   async #write(options: CallOptions): Promise<void> {
-    await this.#context.client.put(this.key, this.#value, { lease: this.leaseId, ...options });
+    do {
+      const value = this.#value;
+      try {
+        await this.#context.client.put(this.key, value, { lease: this.leaseId, ...options });
+        this.#written = value;
+      } catch (error) {
+        this.#written = undefined;
+        throw error;
+      }
+    } while (this.#written !== this.#value);
+  }
+
+  #failureLog(message: string): FailureLog {
+    return new FailureLog(this.#context.settings, message, { key: this.key.toString() });
   }
 
   #report(change: string, callback: () => unknown): void {
     if (this.#life.aborted) return;
     this.#context.settings.log("warn", `registration ${change}`, { key: this.key.toString() });
     Promise.try(callback).catch((error: unknown) => {
-      this.#log("warn", "registration callback failed", error);
+      this.#warn("registration callback failed", error);
     });
   }
 
-  #log(level: "info" | "warn", message: string, error: unknown): void {
-    this.#context.settings.log(level, message, { key: this.key.toString(), error: messageOf(error) });
+  #warn(message: string, error: unknown): void {
+    this.#context.settings.log("warn", message, { key: this.key.toString(), error: messageOf(error) });
   }
 }

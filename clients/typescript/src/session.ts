@@ -181,7 +181,9 @@ export class Session implements Owner, Sender, Carrier, Host {
 
   #expire(call: Call): void {
     const error = call.expired(this.#obstacle(call));
-    const isUnanswered = this.#forget(call) && this.#answeredAt < call.sentAt;
+    // A member refuses a hidden key just before the deadline, which leaves a retry little time.
+    const wasHidden = call.lastError?.reason === "KeyHidden";
+    const isUnanswered = this.#forget(call) && this.#answeredAt < call.sentAt && !wasHidden;
     call.reject(error);
     const isUrgent = this.#endangersLease(call, error);
     if (isUnanswered || isUrgent) this.leave(error.message, isUrgent);
@@ -225,9 +227,13 @@ export class Session implements Owner, Sender, Carrier, Host {
     } else {
       this.#fail(call, refused(refusal));
     }
-    if (refusal.code !== UNAVAILABLE) return;
-    this.#unavailableCount += 1;
-    if (this.#unavailableCount >= UNAVAILABLE_MAX) this.leave(refusal.message);
+    if (refusal.reason === "KeyHidden") {
+      // The member serves, and the others hide the key too.
+      this.#answeredAt = this.connector.heardAt;
+      this.#unavailableCount = 0;
+    } else if (refusal.code === UNAVAILABLE && ++this.#unavailableCount >= UNAVAILABLE_MAX) {
+      this.leave(refusal.message);
+    }
   }
 
   // --- answers ----------------------------------------------------------------------------------

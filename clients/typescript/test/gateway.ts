@@ -18,7 +18,7 @@ export interface Received {
 export const header = { revision: 7n, raftTerm: 2n };
 const welcome = {
   minor: 0,
-  features: [],
+  features: ["need-leader"],
   clusterId: 1,
   memberId: 2,
   memberName: "test",

@@ -1,4 +1,4 @@
-/** Tests `register` and `lead` against the member that ZETCD_ENDPOINTS names, like cluster.test.ts. */
+/** Tests the recipes against scripted members, and against the one that ZETCD_ENDPOINTS names. */
 import assert from "node:assert/strict";
 import { randomUUID } from "node:crypto";
 import { EventEmitter, once } from "node:events";
@@ -6,11 +6,16 @@ import { connect, createServer, type AddressInfo, type Socket } from "node:net";
 import { pipeline } from "node:stream";
 import { describe, it, type TestContext } from "node:test";
 
-import { Client, type Leadership, type LeadOptions } from "../src/index.js";
+import { Client, type Leadership, type LeadOptions, type Log } from "../src/index.js";
+import { ERRORS, FRAMES } from "../src/messages.js";
+import { connected, header, type Answer } from "./gateway.js";
 
 const endpoints = process.env["ZETCD_ENDPOINTS"] ?? "";
 const options = { endpoints, timeout: 60_000 };
 const suite = { skip: endpoints === "" && "ZETCD_ENDPOINTS is not set", concurrency: true };
+
+const [NO_SPACE, DENIED, KEY_HIDDEN] = [11, 37, 193] as const;
+const KV = { key: "a", value: "", createRevision: 1, modRevision: 1, version: 1 };
 
 function newKey(): string {
   return `zetcd-node-test/${randomUUID()}`;
@@ -61,6 +66,70 @@ async function aborted(signal: AbortSignal): Promise<void> {
   if (!signal.aborted) await once(signal, "abort");
 }
 
+describe("a recipe that keeps failing", { concurrency: true }, () => {
+  /** Returns a client of a scripted member, and the errors that it has logged with `message`. */
+  async function logging(context: TestContext, message: string, answer: Answer, timeout = 60_000) {
+    const errors: string[] = [];
+    const log: Log = (_, said, { error = "" }) => {
+      if (said === message) errors.push(error);
+    };
+    return [(await connected(context, answer, { log, timeout }))[0], errors] as const;
+  }
+
+  it("warns once while it campaigns, even without a log function", async (context) => {
+    const warnings: string[] = [];
+    const listener = ({ message, detail }: Error & { detail?: string }) => warnings.push(`${message} ${detail}`);
+    process.on("warning", listener);
+    context.after(() => process.off("warning", listener));
+    let afterWarning = 0;
+    const [client] = await connected(context, (request, gateway) => {
+      gateway.refuse(request, warnings.length > 0 && ++afterWarning > 2 ? DENIED : NO_SPACE);
+    });
+    await assert.rejects(
+      client.lead("e", () => assert.fail("it must not run")),
+      { reason: "PermissionDenied" },
+    );
+    assert.deepEqual(
+      warnings.map((each) => each.includes(ERRORS[NO_SPACE][3])),
+      [true],
+    );
+  });
+
+  it("writes a registration's failed update later, and logs why", async (context) => {
+    const [events, values] = [new EventEmitter(), [] as string[]];
+    const [client, errors] = await logging(context, "registration not renewed", (request, gateway) => {
+      const { kind, value } = request.message;
+      if (kind === "LeaseGrantRequest") gateway.reply(request, "LeaseGrantResponse", { header, id: 11, ttl: 1 });
+      if (kind === "LeaseKeepAliveRequest")
+        gateway.reply(request, "LeaseKeepAliveResponse", { header, id: 11, ttl: 60 });
+      if (kind === "RangeRequest") gateway.reply(request, "RangeResponse", { header, kvs: [{ ...KV, lease: 11 }] });
+      if (kind !== "PutRequest") return;
+      values.push(String(value));
+      if (values.length > 1 && values.length < 5) gateway.refuse(request, NO_SPACE);
+      else gateway.reply(request, "PutResponse", { header });
+      if (values.length === 5) events.emit("written");
+    });
+    const registration = await client.register("a", "ready");
+    await assert.rejects(registration.update("draining"), { reason: "NoSpace" });
+    await once(events, "written");
+    assert.deepEqual([values.at(-1), errors], ["draining", [ERRORS[NO_SPACE][3]]]);
+  });
+
+  it("lets a new cache wait for hidden keys beyond the timeout", async (context) => {
+    let until: number | undefined;
+    const hiding: Answer = (request, gateway) => {
+      const { kind } = request.message;
+      until ??= performance.now() + 3000;
+      if (kind === "WatchCreateRequest")
+        gateway.reply(request, "WatchResponse", { header, watchId: 0, created: true, sequence: 1 }, FRAMES.WATCH);
+      else if (kind === "RangeRequest" && performance.now() < until) gateway.refuse(request, KEY_HIDDEN);
+      else if (kind === "RangeRequest") gateway.reply(request, "RangeResponse", { header, kvs: [KV] });
+    };
+    const [client, errors] = await logging(context, "cache waits for hidden keys", hiding, 2000);
+    assert.deepEqual([(await client.cachePrefix("a")).size, errors], [1, [ERRORS[KEY_HIDDEN][3]]]);
+  });
+});
+
 describe("recipes", suite, () => {
   it("registers again after a deletion, a revocation and an outage, and deregisters", async (context) => {
     const [path, key, events, calls] = [await proxy(context), newKey(), new EventEmitter(), [] as string[]];
@@ -72,21 +141,46 @@ describe("recipes", suite, () => {
       throw new Error("a callback's mistake ends nothing");
     };
     const registration = await client.register(key, "v", { ttl: 3, onLost: hook("lost"), onRestored: hook("back") });
+    await registration.update("draining");
+    assert.equal((await other.get(key))?.value.toString(), "draining");
+    await assert.rejects(registration.update("x".repeat(2 ** 22)), { reason: "RequestTooLarge" });
+    let value = "draining";
     const outage = async () => {
       path.cut();
       await once(events, "lost");
+      value = "set in the outage";
+      await assert.rejects(registration.update(value, { timeout: 100 }), { retryable: true });
       path.isCut = false;
     };
     const revoke = () => other.call({ kind: "LeaseRevokeRequest", id: registration.leaseId });
     for (const harm of [() => other.delete(key), revoke, outage]) {
       await Promise.all([once(events, "back"), harm()]);
       const found = await other.get(key);
-      assert.deepEqual([found?.value.toString(), found?.lease], ["v", registration.leaseId]);
+      assert.deepEqual([found?.value.toString(), found?.lease], [value, registration.leaseId]);
     }
     assert.match(calls.join(), /^(lost false,back true,?){3,}$/);
     await other.put(key, "without the lease");
     await registration.close();
     assert.deepEqual([await other.get(key), registration.isRegistered], [undefined, false]);
+    await assert.rejects(registration.update("late"), { reason: "ClientClosed" });
+  });
+
+  it("names a key ahead in the queue once, unless it is a contender's", async () => {
+    const [name, events, named] = [newKey(), new EventEmitter(), [] as unknown[]];
+    const log: Log = (_, message, { key }) => {
+      if (message.includes("no contender's")) events.emit("warning", named.push(key));
+    };
+    using client = new Client({ ...options, log });
+    using other = new Client(options);
+    const holder = await other.lock(name);
+    assert.deepEqual([await client.tryLock(name), named], [undefined, []]);
+    const registration = await other.register(`${name}/host-1`);
+    const result = client.lead(name, () => "led");
+    await once(events, "warning");
+    await holder.release();
+    assert.equal(await client.tryLock(name), undefined);
+    await registration.close();
+    assert.deepEqual([await result, named], ["led", [`${name}/host-1`]]);
   });
 
   it("refuses bad arguments", async () => {

@@ -30,7 +30,7 @@ pytestmark = [
 ]
 
 _GO: Final = """package main
-import ("context"; "fmt"; "os"; "zetcd"; "zetcd/curve")
+import ("context"; "fmt"; "zetcd")
 func run(ctx context.Context) error {
 %s
 if err == nil { fmt.Println(string(found.KVs[0].Value)) }

@@ -1,11 +1,11 @@
-// Command service registers itself, caches its settings, and works while it leads. Usage: service ENDPOINTS NAME
+// Command service registers itself, caches its settings, and works while it leads.
 package main
 
 import (
+	"cmp"
 	"context"
 	"fmt"
 	"log"
-	"log/slog"
 	"os"
 	"os/signal"
 	"strings"
@@ -17,16 +17,19 @@ import (
 
 func main() {
 	if len(os.Args) != 3 {
-		log.Fatal("usage: service ENDPOINTS NAME")
+		log.Fatal("usage: service DIRECTORY|URLS NAME")
 	}
 	ctx, _ := signal.NotifyContext(context.Background(), os.Interrupt, syscall.SIGTERM)
-	if err := serve(ctx, strings.Split(os.Args[1], ","), os.Args[2]); err != nil && ctx.Err() == nil {
+	if err := serve(ctx, os.Args[1], os.Args[2]); err != nil && ctx.Err() == nil {
 		log.Fatal(err)
 	}
 }
 
-func serve(ctx context.Context, endpoints []string, name string) error {
-	client, err := zetcd.New(zetcd.Config{Endpoints: endpoints, Logger: slog.Default()})
+func serve(ctx context.Context, cluster, name string) error {
+	client, err := zetcd.FromDirectory(cluster, zetcd.Config{}) // The directory is from "zetcd grant".
+	if strings.Contains(cluster, "://") {                       // These are the URLs of a development cluster instead.
+		client, err = zetcd.New(zetcd.Config{Endpoints: strings.Split(cluster, ",")})
+	}
 	if err != nil {
 		return err
 	}
@@ -45,11 +48,8 @@ func serve(ctx context.Context, endpoints []string, name string) error {
 		fmt.Println(name, "leads with token", leader.Token)
 		defer fmt.Println(name, "stopped leading")
 		for ctx.Err() == nil {
-			greeting, exists := settings.Get("settings/greeting")
-			if !exists {
-				greeting = "hello"
-			}
-			fmt.Println(name, "says", greeting)
+			greeting, _ := settings.Get("settings/greeting")
+			fmt.Println(name, "says", cmp.Or(greeting, "hello"))
 			select {
 			case <-time.After(time.Second):
 			case <-ctx.Done():

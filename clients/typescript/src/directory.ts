@@ -1,0 +1,52 @@
+/** Reads the directory that `zetcd grant` writes. */
+import { readFileSync } from "node:fs";
+import { join } from "node:path";
+import { parseEnv } from "node:util";
+
+import { invalidArgument } from "./errors.js";
+import { messageOf } from "./log.js";
+import type { ClientOptions } from "./options.js";
+
+/** How far a member's native port lies above that of its etcd API, which `client.env` lists. */
+const NATIVE_PORT_OFFSET = 3;
+
+/** Completes `options` with a directory's endpoints, login and keys. It reads no file for an option that is set. */
+export function withDirectory(path: string, options: ClientOptions): ClientOptions {
+  try {
+    return {
+      ...options,
+      endpoints: options.endpoints ?? endpointsIn(join(path, "client.env")),
+      // The file says "NAME at CLUSTER".
+      user: options.user ?? textOf(join(path, "owner")).trim().replace(/\s.*/s, ""),
+      password: options.password ?? textOf(join(path, "password")),
+      curve: options.curve ?? { serverKeysFile: join(path, "members.pub") },
+    };
+  } catch (error) {
+    const message = `cannot use ${JSON.stringify(path)} as a directory from zetcd grant: ${messageOf(error)}`;
+    throw invalidArgument(message, error);
+  }
+}
+
+/** Returns the native URLs of the members that an environment file lists. */
+function endpointsIn(file: string): string[] {
+  const urls = parseEnv(textOf(file))["ETCDCTL_ENDPOINTS"];
+  if (!urls) throw new Error(`${file} does not set ETCDCTL_ENDPOINTS`);
+  return urls.split(",").map((url) => {
+    const [, host, port] = /^https:\/\/(.+):(\d+)\/?$/.exec(url.trim()) ?? [];
+    if (host === undefined) throw new Error(`${file}: the endpoint ${JSON.stringify(url)} is not https://host:port`);
+    return `tcp://${host}:${Number(port) + NATIVE_PORT_OFFSET}`;
+  });
+}
+
+/** Returns a file's text, which is not empty, without the byte order mark and line ends that editors add. */
+function textOf(file: string): string {
+  let text: string;
+  try {
+    text = new TextDecoder().decode(readFileSync(file));
+  } catch (error) {
+    // Node.js omits the path from the errors of a read.
+    throw new Error(`cannot read ${file}: ${messageOf(error)}`, { cause: error });
+  }
+  if (text.trim() === "") throw new Error(`${file} is empty`);
+  return text.replace(/[\r\n]+$/, "");
+}
