@@ -33,8 +33,8 @@ type Config struct {
 	// Endpoints lists the members' native URLs, as tcp://host:port or host:port. They are tried in round-robin order,
 	// starting with the first. If nil, it defaults to [DefaultEndpoint]. An empty list is refused.
 	Endpoints []string
-	// FollowMembers makes the client learn the members' URLs, and turn to them when none of Endpoints serves. If nil, it
-	// is true for a client with several endpoints. Set it with new(true) or new(false).
+	// FollowMembers makes the client learn the members' URLs, and turn to them when none of Endpoints serves. If nil, a
+	// client follows if it has several endpoints, and the members advertise one of them that is not loopback.
 	FollowMembers *bool
 	// Timeout limits the total duration of a call, including retries, if its context has no deadline. If zero, it
 	// defaults to 5 seconds.
@@ -61,7 +61,8 @@ type Config struct {
 //
 // A Client connects on first use and is safe for concurrent use by multiple goroutines.
 type Client struct {
-	config Config
+	config         Config
+	asksForMembers bool
 	// warnings receives what the program should hear of even without a Config.Logger.
 	warnings *slog.Logger
 	// current mirrors session, so that senders can read it without holding mu.
@@ -92,8 +93,6 @@ func New(config Config) (*Client, error) {
 		return nil, err
 	}
 	config.Endpoints = endpoints
-	setDefault(&config.FollowMembers, new(len(endpoints) > 1))
-	config.FollowMembers = new(*config.FollowMembers) // The caller may reuse its variable.
 	setDefault(&config.Timeout, defaultTimeout)
 	setDefault(&config.ConnectTimeout, defaultConnectTimeout)
 	if err := cmp.Or(
@@ -110,8 +109,9 @@ func New(config Config) (*Client, error) {
 	warnings := cmp.Or(config.Logger, slog.Default())
 	setDefault(&config.Logger, slog.New(slog.DiscardHandler))
 	c := &Client{
-		config: config, warnings: warnings, dialer: newDialer(endpoints, config.Security != nil),
-		watches: map[*Watch]struct{}{}, leases: map[int64]*Lease{}, blockedNames: map[string]bool{},
+		config: config, warnings: warnings, dialer: newDialer(config),
+		asksForMembers: *cmp.Or(config.FollowMembers, new(len(endpoints) > 1)),
+		watches:        map[*Watch]struct{}{}, leases: map[int64]*Lease{}, blockedNames: map[string]bool{},
 	}
 	c.life, c.end = context.WithCancel(context.Background())
 	return c, nil

@@ -51,9 +51,9 @@ type dialer struct {
 	hasServed bool
 }
 
-func newDialer(own []string, isEncrypted bool) dialer {
+func newDialer(config Config) dialer {
 	return dialer{
-		changed: make(chan struct{}), membership: newMembership(own, isEncrypted),
+		changed: make(chan struct{}), membership: newMembership(config),
 		pauses: map[string]time.Time{}, refusals: map[string]error{},
 	}
 }
@@ -122,8 +122,8 @@ func (d *dialer) choose(address string) {
 }
 
 // learn takes a member list, and forgets the addresses that are gone.
-func (d *dialer) learn(source string, clusterID uint64, members []Member, now time.Time) {
-	d.membership.learn(source, clusterID, members, now)
+func (d *dialer) learn(source string, members []Member, now time.Time) {
+	d.membership.learn(source, members, now)
 	d.endRound()
 	known := d.all()
 	maps.DeleteFunc(d.pauses, func(address string, _ time.Time) bool { return !slices.Contains(known, address) })
@@ -265,8 +265,7 @@ func (c *Client) opened(s *session) {
 	for w := range c.watches {
 		w.openIfDue()
 	}
-	if *c.config.FollowMembers {
-		first := c.dialer.firstAsk(s.address)
+	if first := c.dialer.opened(s.address, s.limits.ClusterID, time.Now()); c.asksForMembers {
 		c.workers.Go(func() { s.followMembers(first) })
 	}
 	c.wakeWaiting()

@@ -22,13 +22,13 @@ func attempts(d *dialer, count int) string {
 }
 
 func TestEachRoundTriesThePreferredMembersAndOneSpare(t *testing.T) {
-	d := newDialer(addresses("a b"), false)
+	d := newDialer(Config{Endpoints: addresses("a b"), FollowMembers: new(true)})
 	if got := attempts(&d, 5); got != "a b . a b . a" {
 		t.Errorf("without a list: %s", got)
 	}
 	d.left = "a:1"
 	d.served()
-	d.learn("a:1", 0, voters("c d"), time.Time{})
+	d.learn("a:1", voters("c d"), time.Time{})
 	if got := attempts(&d, 9); got != "b a c . b a d . b a c" {
 		t.Errorf("with a list: %s", got)
 	}
@@ -39,7 +39,7 @@ func TestEachRoundTriesThePreferredMembersAndOneSpare(t *testing.T) {
 
 func TestAMemberThatAskedForTimeComesLast(t *testing.T) {
 	now := time.Now()
-	d := newDialer(addresses("a b"), false)
+	d := newDialer(Config{Endpoints: addresses("a b"), FollowMembers: new(true)})
 	d.pauses["a:1"] = now.Add(time.Hour)
 	if address, pause := d.next(now); address != "b:1" || pause != 0 {
 		t.Errorf("%s after %v", address, pause)
@@ -49,15 +49,15 @@ func TestAMemberThatAskedForTimeComesLast(t *testing.T) {
 		t.Errorf("%s after %v", address, pause)
 	}
 	d.pauses["gone:1"] = now
-	d.learn("a:1", 0, voters("c"), now)
+	d.learn("a:1", voters("c"), now)
 	if address, pause := d.next(now); address != "c:1" || pause != 0 || len(d.pauses) != 2 {
 		t.Errorf("%s after %v, with the pauses %v", address, pause, d.pauses)
 	}
 }
 
 func TestRefusalsAreFinalOnceTheSpareHasFailedToo(t *testing.T) {
-	d := newDialer(addresses("a b"), false)
-	d.learn("a:1", 0, voters("c"), time.Time{})
+	d := newDialer(Config{Endpoints: addresses("a b"), FollowMembers: new(true)})
+	d.learn("a:1", voters("c"), time.Time{})
 	for _, each := range addresses("a c b") {
 		if err := d.finalRefusal(each, ErrUnsupportedVersion); err != nil {
 			t.Errorf("calls fail after %s with %v", each, err)

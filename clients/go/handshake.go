@@ -6,8 +6,6 @@ import (
 	"fmt"
 	"net"
 	"runtime/debug"
-	"slices"
-	"time"
 
 	"zetcd/internal/zmtp"
 )
@@ -16,16 +14,19 @@ import (
 func (c *Client) reach(address string, token string) (*zmtp.Conn, *welcome, error) {
 	ctx, cancel := context.WithTimeout(c.life, c.config.ConnectTimeout)
 	defer cancel()
+	c.mu.Lock()
+	isTrusted := c.dialer.trusts(address)
+	c.mu.Unlock()
 	peer, err := c.dial(ctx, address)
 	// A spare gets one attempt in several rounds, so trying one key each time could outlast a lease.
-	for errors.Is(err, zmtp.ErrOtherKeys) && !slices.Contains(c.config.Endpoints, address) {
+	for errors.Is(err, zmtp.ErrOtherKeys) && !isTrusted {
 		peer, err = c.dial(ctx, address)
 	}
 	if err != nil {
 		return nil, nil, c.notWelcome(address, err)
 	}
 	stop := context.AfterFunc(ctx, func() { _ = peer.Close() })
-	limits, err := c.introduce(peer, address, token)
+	limits, err := c.introduce(peer, token, isTrusted)
 	if !stop() && err != nil {
 		err = fmt.Errorf("no answer within %v", c.config.ConnectTimeout)
 	}
@@ -114,23 +115,20 @@ func (c *Client) notWelcome(address string, err error) error {
 	return found
 }
 
-// introduce greets a member. One at a learned address gets the token only after it has shown the cluster's id.
-func (c *Client) introduce(peer *zmtp.Conn, address, token string) (*welcome, error) {
-	if token != "" && !slices.Contains(c.config.Endpoints, address) {
-		if _, err := c.introduce(peer, address, ""); err != nil {
-			return nil, err
+// introduce greets a member. One at an address that is not trusted gets the token only after it has passed the check.
+func (c *Client) introduce(peer *zmtp.Conn, token string, isTrusted bool) (*welcome, error) {
+	if !isTrusted {
+		found, err := c.greet(peer, "")
+		if err == nil {
+			c.mu.Lock()
+			err = c.dialer.check(found)
+			c.mu.Unlock()
+		}
+		if err != nil || token == "" {
+			return found, err
 		}
 	}
-	found, err := c.greet(peer, token)
-	if err != nil {
-		return nil, err
-	}
-	c.mu.Lock()
-	defer c.mu.Unlock()
-	if !c.dialer.welcomed(address, found.ClusterID, time.Now()) {
-		return nil, fmt.Errorf("it belongs to cluster %x, not to %x", found.ClusterID, c.dialer.clusterID)
-	}
-	return found, nil
+	return c.greet(peer, token)
 }
 
 // greet sends HELLO and returns the member's WELCOME.

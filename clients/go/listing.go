@@ -53,7 +53,7 @@ func (s *session) receiveMembers(kind byte, body []byte) error {
 		if err := decode(body, &response); err != nil {
 			return err
 		}
-		c.dialer.learn(s.address, s.limits.ClusterID, response.Members, time.Now())
+		c.dialer.learn(s.address, response.Members, time.Now())
 		return nil
 	}
 	refusal, err := fromWire(body)

@@ -1,6 +1,7 @@
 package zetcd
 
 import (
+	"fmt"
 	"net"
 	"net/netip"
 	"slices"
@@ -23,25 +24,31 @@ const (
 type membership struct {
 	own         []string // from Config.Endpoints
 	isEncrypted bool
+	isForced    bool // Config.FollowMembers is true
+	isFollowing bool
 
-	// preferred is never empty. Together with spares, it holds each own and each listed address once.
+	// preferred is never empty. Together with spares, it holds each own and each learned address once.
 	preferred, spares []string
 	sparesTaken       int // since the last list
+	prefersLearned    bool
 
-	clusterID    uint64
+	clusterID    uint64 // of the last session
 	firstWelcome time.Time
-
-	source        string // the address that gave the last list
-	listedAt      time.Time
-	wasListed     map[string]bool // by own address
-	prefersListed bool
+	source       string // the address that gave this cluster's last list
+	listedAt     time.Time
+	// isGone has the own addresses and the voters' ids that a list has had. It is true if the last one lacks them.
+	isGone map[any]bool
 }
 
-func newMembership(own []string, isEncrypted bool) membership {
-	return membership{own: own, isEncrypted: isEncrypted, preferred: own, wasListed: map[string]bool{}}
+func newMembership(config Config) membership {
+	own, isForced := config.Endpoints, config.FollowMembers != nil && *config.FollowMembers
+	return membership{own: own, isEncrypted: config.Security != nil, isForced: isForced, preferred: own, isGone: map[any]bool{}}
 }
 
 func (m *membership) isOwn(address string) bool { return slices.Contains(m.own, address) }
+
+// trusts reports whether an address needs no check.
+func (m *membership) trusts(address string) bool { return m.isOwn(address) && !m.isGone[address] }
 
 func (m *membership) isPreferred(address string) bool { return slices.Contains(m.preferred, address) }
 
@@ -49,79 +56,77 @@ func (m *membership) all() []string { return slices.Concat(m.preferred, m.spares
 
 func (m *membership) hasSeveral() bool { return len(m.preferred)+len(m.spares) > 1 }
 
-// welcomed records a WELCOME, and reports whether its sender belongs to the client's cluster.
-func (m *membership) welcomed(address string, clusterID uint64, now time.Time) bool {
-	setDefault(&m.firstWelcome, now)
-	if m.isOwn(address) && clusterID != m.clusterID {
-		fresh := newMembership(m.own, m.isEncrypted)
-		fresh.clusterID, fresh.firstWelcome = clusterID, m.firstWelcome
-		*m = fresh
+// check returns why the client must not use an untrusted address that has answered with w, or nil if it may.
+func (m *membership) check(w *welcome) error {
+	if m.isEncrypted || w.ClusterID == m.clusterID && !m.isGone[w.MemberID] {
+		return nil
 	}
-	return clusterID == m.clusterID
+	return fmt.Errorf("its member %x of cluster %x is no member of cluster %x; restart the client if you have restored that",
+		w.MemberID, w.ClusterID, m.clusterID)
 }
 
-// firstAsk returns when a new session at address asks for the member list.
-func (m *membership) firstAsk(address string) time.Time {
+// opened records a new session, and returns when it asks for the member list.
+func (m *membership) opened(address string, clusterID uint64, now time.Time) time.Time {
+	setDefault(&m.firstWelcome, now)
+	if clusterID != m.clusterID {
+		m.clusterID, m.source = clusterID, ""
+	}
 	if address == m.source {
 		return m.listedAt.Add(listInterval)
 	}
 	return m.firstWelcome.Add(firstListDelay)
 }
 
-// learn replaces the list with the one that source gave, unless the client has seen another cluster id since.
-func (m *membership) learn(source string, clusterID uint64, members []Member, now time.Time) {
-	if clusterID != m.clusterID {
-		return
-	}
-	listed := m.usable(source, members)
+// learn replaces the list with the one that source gave.
+func (m *membership) learn(source string, members []Member, now time.Time) {
 	m.source, m.listedAt, m.sparesTaken = source, now, 0
-	m.prefersListed = len(listed) > 0 && (!m.isOwn(source) || m.prefersListed && slices.Contains(listed, source))
-	m.preferred = nil
-	for _, each := range m.own {
-		isListed := slices.Contains(listed, each)
-		if isListed || !m.wasListed[each] || each == source {
-			m.preferred = append(m.preferred, each)
-		}
-		m.wasListed[each] = m.wasListed[each] || isListed
+	for each := range m.isGone {
+		m.isGone[each] = true
 	}
-	if m.prefersListed {
-		m.preferred = listed
-	} else if len(m.preferred) == 0 {
-		m.preferred = m.own
+	delete(m.isGone, source)
+	voters := slices.DeleteFunc(slices.Clone(members), func(each Member) bool { return each.IsLearner })
+	for _, each := range voters {
+		m.isGone[each.ID] = false
+	}
+	var learned []string
+	for _, each := range listed(voters) {
+		if m.isOwn(each) {
+			m.isGone[each] = false
+		}
+		if m.isForced || !isLoopback(each) {
+			learned = append(learned, each)
+		}
+	}
+	if m.isFollowing = m.isFollowing || m.isForced || slices.ContainsFunc(learned, m.isOwn); !m.isFollowing {
+		learned = nil
+	}
+	if m.prefersLearned = !m.isOwn(source) || m.prefersLearned && slices.Contains(learned, source); !m.prefersLearned {
+		m.preferred = slices.DeleteFunc(slices.Clone(m.own), func(each string) bool { return m.isGone[each] })
+	} else if m.preferred = learned; len(learned) == 0 {
+		m.preferred = []string{source}
 	}
 	m.spares = nil
-	for _, each := range slices.Concat(listed, m.own) {
+	for _, each := range slices.Concat(learned, m.own) {
 		if !m.isPreferred(each) && !slices.Contains(m.spares, each) {
 			m.spares = append(m.spares, each)
 		}
 	}
 }
 
-// usable returns the addresses that the client may take from source: each voter's first, then its second, and so on.
-func (m *membership) usable(source string, members []Member) []string {
-	var found []string
-	members = slices.DeleteFunc(slices.Clone(members), func(each Member) bool { return each.IsLearner })
+// listed returns the addresses that a client can dial: each member's first, then its second, and so on.
+func listed(members []Member) (found []string) {
 	for rank := 0; len(members) > 0; rank++ {
 		members = slices.DeleteFunc(members, func(each Member) bool { return len(each.NativeURLs) <= rank })
 		for _, each := range members {
-			address, ok := advertisedAddress(each.NativeURLs[rank])
-			if !ok || !m.mayUse(address, source) || slices.Contains(found, address) {
-				continue
-			}
-			if found = append(found, address); len(found) == listedMax {
-				return found
+			address, isTCP := strings.CutPrefix(each.NativeURLs[rank], "tcp://")
+			host, ip := hostOf(address)
+			if len(found) < listedMax && isTCP && isHostPort(address) && host != "*" && !ip.IsUnspecified() &&
+				!slices.Contains(found, address) {
+				found = append(found, address)
 			}
 		}
 	}
 	return found
-}
-
-// mayUse refuses another machine's loopback, and a way around a tunnel that may be what protects the password.
-func (m *membership) mayUse(address, source string) bool {
-	if isLoopback(source) {
-		return isLoopback(address) || m.isEncrypted
-	}
-	return !isLoopback(address)
 }
 
 // inTurn returns the preferred addresses, ending with left if it is one of them.
@@ -142,13 +147,6 @@ func (m *membership) takeSpare() (string, bool) {
 	}
 	m.sparesTaken++
 	return m.spares[(m.sparesTaken-1)%len(m.spares)], true
-}
-
-// advertisedAddress converts a member's URL to host:port form, and reports whether a client can dial it.
-func advertisedAddress(url string) (string, bool) {
-	address, isTCP := strings.CutPrefix(url, "tcp://")
-	host, ip := hostOf(address)
-	return address, isTCP && isHostPort(address) && host != "*" && !ip.IsUnspecified()
 }
 
 func isLoopback(address string) bool {

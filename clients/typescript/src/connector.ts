@@ -72,7 +72,7 @@ export class Connector {
   readonly #owner: Owner;
   readonly #search: Search;
   #link: Link | undefined;
-  /** Whether the token has been kept from a learned endpoint, which has yet to show its cluster id. */
+  /** Whether the token has been kept from an endpoint that has yet to pass its check. */
   #owesToken = false;
   /** The preferred endpoints that have permanently rejected this client. */
   readonly #refusals = new Set<string>();
@@ -172,7 +172,7 @@ export class Connector {
       lost: (reason, diagnosis, hasOtherKeys = false) => {
         if (!isCurrent()) return;
         // A spare gets one attempt in several rounds, so trying one key each time could outlast a lease.
-        if (hasOtherKeys && !this.membership.isOwn(next)) {
+        if (hasOtherKeys && !this.membership.trusts(next)) {
           this.membership.pin(next);
           this.#connect();
           return;
@@ -185,7 +185,7 @@ export class Connector {
     };
     const link = this.#dialer.dial(this.endpoint, listener);
     this.#link = link;
-    this.#owesToken = !this.membership.isOwn(next) && this.#owner.token !== "";
+    this.#owesToken = !this.membership.trusts(next) && this.#owner.token !== "";
     this.#greet();
     this.#schedule(connectTimeout, () => {
       this.end(notConnected(`${this.endpoint}: no answer within ${connectTimeout} ms`));
@@ -225,7 +225,7 @@ export class Connector {
 
   #welcomed(welcome: Welcome): void {
     if (this.state !== "connecting") return;
-    const objection = this.membership.objection(this.endpoint, welcome.clusterId);
+    const objection = this.membership.objection(this.endpoint, welcome);
     if (objection !== undefined) {
       this.end(notConnected(objection));
     } else if (this.#owesToken) {
@@ -239,7 +239,7 @@ export class Connector {
   #open(welcome: Welcome): void {
     this.state = "open";
     this.welcome = welcome;
-    this.membership.opened(this.endpoint, welcome.clusterId, this.heardAt);
+    this.membership.opened(welcome.clusterId, this.heardAt);
     this.openedAt = this.heardAt;
     this.#refusals.clear();
     this.#schedule(this.#pingInterval, this.#checkLiveness);

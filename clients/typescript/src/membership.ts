@@ -4,7 +4,7 @@
  *
  * Invariant: there is always a preferred endpoint, and no endpoint is both preferred and a spare.
  */
-import type { Member } from "./messages.js";
+import type { Member, Welcome } from "./messages.js";
 import type { Settings } from "./options.js";
 
 /** Interval in milliseconds between requests for the member list. */
@@ -18,15 +18,16 @@ const UNSPECIFIED = /^(0\.0\.0\.0|\[::\]|\[::ffff:0:0\]|\*)$/;
 
 export class Membership {
   readonly #own: readonly string[];
-  readonly #follows: boolean;
+  readonly #follow: boolean | undefined;
   readonly #isEncrypted: boolean;
-  #clusterId: bigint | undefined;
+  #isFollowing = false;
+  #clusterId = 0n;
   #firstAskAt: number | undefined;
-  /** The endpoint that gave the current list, and the time at which it did. */
+  /** The endpoint that gave this cluster's last list, and the time at which it did. */
   #source: { readonly endpoint: string; readonly at: number } | undefined;
-  /** The client's own endpoints that have been in a list. The others may be tunnels or proxies. */
-  readonly #everListed = new Set<string>();
-  #prefersListed = false;
+  /** The own endpoints and the voters' ids that a list has had, with whether the last one lacks them. */
+  readonly #isGone = new Map<string | bigint, boolean>();
+  #prefersLearned = false;
   #preferred: readonly string[];
   #spares: readonly string[] = [];
   /** The preferred endpoint that was used last. */
@@ -39,7 +40,7 @@ export class Membership {
 
   constructor({ endpoints, follow, keys }: Pick<Settings, "endpoints" | "follow" | "keys">) {
     this.#own = this.#preferred = endpoints;
-    this.#follows = follow;
+    this.#follow = follow;
     this.#isEncrypted = keys !== undefined;
   }
 
@@ -62,10 +63,6 @@ export class Membership {
   /** Number of attempts in a round: every preferred endpoint, and one spare. */
   get roundSize(): number {
     return this.#preferred.length + Math.min(this.#spares.length, 1);
-  }
-
-  isOwn(endpoint: string): boolean {
-    return this.#own.includes(endpoint);
   }
 
   // --- choosing ---------------------------------------------------------------------------------
@@ -116,61 +113,59 @@ export class Membership {
 
   // --- checking ---------------------------------------------------------------------------------
 
-  /** Returns why the client must not use an endpoint that has shown `clusterId`, or undefined if it may. */
-  objection(endpoint: string, clusterId: bigint): string | undefined {
-    if (this.isOwn(endpoint) || clusterId === this.#clusterId) return undefined;
-    return `${endpoint} belongs to cluster ${inHex(clusterId)}, not to ${inHex(this.#clusterId ?? 0n)}`;
+  /** Returns whether an endpoint needs no check. */
+  trusts(endpoint: string): boolean {
+    return this.#own.includes(endpoint) && !this.#isGone.get(endpoint);
   }
 
-  /** Records an open session. A new cluster id, which only an own endpoint may show, discards what was learned. */
-  opened(endpoint: string, clusterId: bigint, now: number): void {
+  /** Returns why the client must not use an endpoint that has shown these ids, or undefined if it may. */
+  objection(endpoint: string, { clusterId, memberId }: Pick<Welcome, "clusterId" | "memberId">): string | undefined {
+    const isMember = clusterId === this.#clusterId && !this.#isGone.get(memberId);
+    if (isMember || this.#isEncrypted || this.trusts(endpoint)) return undefined;
+    const [member, its, own] = [memberId, clusterId, this.#clusterId].map((id) => id.toString(16));
+    const advice = "restart the client if you have restored that";
+    return `${endpoint}: its member ${member} of cluster ${its} is no member of cluster ${own}; ${advice}`;
+  }
+
+  /** Records an open session. */
+  opened(clusterId: bigint, now: number): void {
     this.#firstAskAt ??= now + FIRST_ASK_MS;
-    if (clusterId === this.#clusterId) return;
+    if (clusterId !== this.#clusterId) this.#source = undefined;
     this.#clusterId = clusterId;
-    this.#source = undefined;
-    this.#everListed.clear();
-    this.#prefersListed = false;
-    this.#arrange(endpoint, []);
   }
 
   // --- learning ---------------------------------------------------------------------------------
 
   /** Returns how many milliseconds a new session waits before it asks for the list, or undefined if it never asks. */
   askAfter(endpoint: string, now: number): number | undefined {
-    if (!this.#follows) return undefined;
+    if (!(this.#follow ?? this.#own.length > 1)) return undefined;
     const due = this.#source?.endpoint === endpoint ? this.#source.at + ASK_MS : this.#firstAskAt;
     return Math.max((due ?? now) - now, 0);
   }
 
   /** Replaces the list with the one that `source` gave. */
-  learn(source: string, members: readonly Pick<Member, "isLearner" | "nativeUrls">[], now: number): void {
-    const ranked = members
-      .filter(({ isLearner }) => !isLearner)
+  learn(source: string, members: readonly Pick<Member, "id" | "isLearner" | "nativeUrls">[], now: number): void {
+    const isOwn = (endpoint: string) => this.#own.includes(endpoint);
+    const voters = members.filter(({ isLearner }) => !isLearner);
+    const urls = voters
       .flatMap(({ nativeUrls }) => nativeUrls.map((url, rank) => ({ url, rank })))
-      .sort((one, other) => one.rank - other.rank);
-    const usable = ranked.map(({ url }) => url).filter((url) => this.#isUsable(url, source));
-    const listed = [...new Set(usable)].slice(0, LISTED_MAX);
-    for (const endpoint of listed) if (this.isOwn(endpoint)) this.#everListed.add(endpoint);
-    this.#prefersListed = !this.isOwn(source) || (this.#prefersListed && listed.includes(source));
-    this.#source = { endpoint: source, at: now };
-    this.#arrange(source, listed);
-  }
+      .sort((one, other) => one.rank - other.rank)
+      .map(({ url }) => url);
+    const listed = [...new Set(urls)].filter((url) => !UNSPECIFIED.test(hostOf(url) ?? "*")).slice(0, LISTED_MAX);
+    for (const each of this.#isGone.keys()) this.#isGone.set(each, true);
+    this.#isGone.delete(source);
+    for (const each of [...listed.filter(isOwn), ...voters.map(({ id }) => id)]) this.#isGone.set(each, false);
 
-  #isUsable(url: string, source: string): boolean {
-    const host = hostOf(url);
-    if (host === undefined || UNSPECIFIED.test(host)) return false;
-    const isLocal = source.startsWith("ipc://") || LOOPBACK.test(hostOf(source) ?? "");
-    // Without encryption, a tunnel that ends on this machine may be all that protects the password.
-    return LOOPBACK.test(host) ? isLocal : !isLocal || this.#isEncrypted;
-  }
-
-  #arrange(current: string, listed: readonly string[]): void {
-    const kept = this.#own.filter((own) => own === current || listed.includes(own) || !this.#everListed.has(own));
-    const preferred = this.#prefersListed ? listed : kept;
-    this.#preferred = preferred.length > 0 ? preferred : this.#own;
-    this.#spares = [...new Set([...listed, ...this.#own]).difference(new Set(this.#preferred))];
+    const shared = listed.filter((url) => this.#follow === true || !LOOPBACK.test(hostOf(url) ?? ""));
+    this.#isFollowing ||= this.#follow ?? shared.some(isOwn);
+    const learned = this.#isFollowing ? shared : [];
+    this.#prefersLearned = !isOwn(source) || (this.#prefersLearned && learned.includes(source));
+    const preferred = this.#prefersLearned ? learned : this.#own.filter((own) => this.trusts(own));
+    this.#preferred = preferred.length > 0 ? preferred : [source];
+    this.#spares = [...new Set([...learned, ...this.#own]).difference(new Set(this.#preferred))];
     this.#sparesTried = 0;
-    this.#continueAfter(current);
+    this.#source = { endpoint: source, at: now };
+    this.#continueAfter(source);
   }
 }
 
@@ -180,8 +175,4 @@ function hostOf(url: string): string | undefined {
   if (host === undefined) return undefined;
   // The URL parser checks the port, and knows every spelling of an IP address if the scheme is http.
   return URL.parse(`http://${host}:${port ?? ""}`)?.hostname;
-}
-
-function inHex(clusterId: bigint): string {
-  return clusterId.toString(16);
 }

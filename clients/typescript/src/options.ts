@@ -14,8 +14,8 @@ export interface ClientOptions {
   /** Member addresses, such as `tcp://db1:2382`. Pass multiple addresses as an array or a comma-separated string. */
   readonly endpoints?: string | readonly string[];
   /**
-   * Whether to learn the members' addresses, and use them when none of `endpoints` serves. Defaults to true if there are
-   * several endpoints.
+   * Whether to learn the members' addresses, and use them when none of `endpoints` serves. By default, a client does
+   * so if it has several endpoints, and the members advertise one of them that is not loopback.
    */
   readonly follow?: boolean;
   /** Timeout for each call in milliseconds, including retries. Defaults to 5000. */
@@ -65,7 +65,7 @@ export const CLIENT_OPTIONS = [
 
 export interface Settings {
   readonly endpoints: readonly string[];
-  readonly follow: boolean;
+  readonly follow: boolean | undefined;
   readonly timeout: number;
   readonly connectTimeout: number;
   readonly user: string;
@@ -92,7 +92,7 @@ export function settingsOf(options: ClientOptions): Settings {
   const log = detached(options.log);
   return {
     endpoints,
-    follow: flag("follow", options.follow ?? endpoints.length > 1),
+    follow: options.follow === undefined ? undefined : flag("follow", options.follow),
     timeout: milliseconds("timeout", options.timeout ?? 5000),
     connectTimeout: milliseconds("connectTimeout", options.connectTimeout ?? 2000),
     user: options.user ?? "",

@@ -42,7 +42,7 @@ export class Search {
       this.stop();
       const welcome = frame && welcomeOf(frame);
       const hasLeader = welcome !== undefined && !welcome.features.includes("leaderless");
-      if (hasLeader && this.#membership.objection(endpoint, welcome.clusterId) === undefined) found(endpoint);
+      if (hasLeader && this.#membership.objection(endpoint, welcome) === undefined) found(endpoint);
       else this.#ask(rest, found);
     };
     const failed = () => {

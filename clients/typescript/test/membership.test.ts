@@ -9,14 +9,19 @@ const [a, b, c, d, e] = ["tcp://a:1", "tcp://b:1", "tcp://c:1", "tcp://d:1", "tc
 const curve = { serverKeys: ["rq:rM>}U?@Lns47E1%kR.o@n%FcmmsL/@{H8]yf7"] };
 
 /** Returns the membership of a client whose first endpoint opened a session at time 0. */
-function opened(endpoints: string[], options: ClientOptions = {}): Membership {
+function opened(endpoints: string[], options: ClientOptions = { follow: true }): Membership {
   const membership = new Membership(settingsOf({ endpoints, ...options }));
-  membership.opened(take(membership, 1)[0] ?? "", 1n, 0);
+  take(membership, 1);
+  membership.opened(1n, 0);
   return membership;
 }
 
-function voters(...urls: (string | string[])[]): { isLearner: boolean; nativeUrls: string[] }[] {
-  return urls.map((each) => ({ isLearner: false, nativeUrls: [each].flat() }));
+function idOf(url: string): bigint {
+  return BigInt(url.charCodeAt("tcp://".length) || 0);
+}
+
+function voters(...urls: (string | string[])[]): { id: bigint; isLearner: boolean; nativeUrls: string[] }[] {
+  return urls.map((each) => ({ id: idOf(String(each)), isLearner: false, nativeUrls: [each].flat() }));
 }
 
 function take(membership: Membership, count: number): (string | undefined)[] {
@@ -24,20 +29,18 @@ function take(membership: Membership, count: number): (string | undefined)[] {
 }
 
 describe("the membership", () => {
-  it("learns loopback URLs only on this machine, and others from there only with encryption", () => {
+  it("learns by default only if an own URL is listed, and loopback URLs only on request", () => {
     const local = ["localhost", "LocalHost", "127.9.0.1", "127.1", "[::1]", "[::ffff:127.0.0.1]"].map(
       (host) => `tcp://${host}:2`,
     );
     const remote = ["tcp://127.example:2", "tcp://10.0.0.1:2", "tcp://[fd00::1]:2"];
-    const learned = (source: string, options: ClientOptions = {}) => {
-      const membership = opened([source], options);
-      membership.learn(source, voters(...local, ...remote), 0);
+    const learned = (endpoints: string[], options: ClientOptions = {}) => {
+      const membership = opened(endpoints, options);
+      membership.learn(endpoints[0] ?? "", voters(...local, ...remote, a), 0);
       return membership.spares;
     };
-    assert.deepEqual([learned(a), learned(a, { curve })], [remote, remote]);
-    for (const source of ["tcp://127.0.0.1:1", "ipc:///run/zetcd"]) {
-      assert.deepEqual([learned(source), learned(source, { curve })], [local, [...local, ...remote]]);
-    }
+    assert.deepEqual([learned([a, b]), learned([b, c]), learned(local.slice(0, 2), { curve })], [remote, [], []]);
+    assert.deepEqual(learned([b], { follow: true }), [...local, ...remote, a]);
   });
 
   it("omits URLs that it cannot dial", () => {
@@ -88,10 +91,25 @@ describe("the membership", () => {
     membership.learn(a, voters(b, d, e), 0);
     assert.deepEqual(membership.preferred, [a, b]);
     membership.learn(d, [], 0);
-    assert.deepEqual(membership.all, [a, b]);
+    assert.deepEqual(membership.all, [d, a, b]);
   });
 
-  it("names both cluster ids when it objects to a learned URL", () => {
-    assert.match(opened([a]).objection(b, 0xabn) ?? "", /tcp:\/\/b:1 .*\bab\b.*\b1$/);
+  it("checks the ids at a learned or retired URL, unless keys vouch for it", () => {
+    for (const options of [{}, { curve }]) {
+      const membership = opened([a, b, e], options);
+      membership.learn(a, voters(a, b), 0);
+      membership.learn(a, voters(a, c), 0);
+      const passes = (url: string, clusterId: bigint) => !membership.objection(url, { clusterId, memberId: idOf(url) });
+      assert.ok(passes(a, 2n) && passes(e, 2n) && passes(c, 1n) && passes(d, 1n));
+      assert.deepEqual([passes(b, 1n), passes(c, 2n)], ["curve" in options, "curve" in options]);
+    }
+  });
+
+  it("keeps its URLs after a restore, and asks again at once", () => {
+    const membership = opened([a, b], {});
+    membership.learn(a, voters(a, b, c), 1000);
+    membership.opened(2n, 2000);
+    assert.deepEqual([membership.all, membership.askAfter(a, 2000)], [[a, b, c], 0]);
+    assert.match(membership.objection(c, { clusterId: 0xabn, memberId: 3n }) ?? "", /tcp:\/\/c:1.*\bab\b.*\b2\b/);
   });
 });
