@@ -6,23 +6,14 @@
 import type { Call } from "./call.js";
 import type { Dialer } from "./connection.js";
 import { backoff, Connector, now, type Owner } from "./connector.js";
-import {
-  closed,
-  notConnected,
-  refusalOf,
-  refused,
-  RESOURCE_EXHAUSTED,
-  UNAVAILABLE,
-  unknownOutcome,
-  ZetcdError,
-  type Refusal,
-} from "./errors.js";
+import { closed, notConnected, refusalOf, refused, unknownOutcome, ZetcdError, type Refusal } from "./errors.js";
 import { Fence, FENCE_FEATURE, type Sender } from "./fence.js";
 import { address, bodyOf, DEADLINE_MS_MAX, packFrame } from "./frame.js";
 import { Login } from "./login.js";
 import { FRAMES, PROTOCOL, type KeyValue, type Messages, type Welcome } from "./messages.js";
 import { CodecError } from "./msgpack.js";
 import type { Settings } from "./options.js";
+import { Progress } from "./progress.js";
 import { REDIRECT_FEATURE } from "./search.js";
 import { Survey, type Host } from "./survey.js";
 import { Watches, type Carrier } from "./watches.js";
@@ -30,12 +21,8 @@ import { Watches, type Carrier } from "./watches.js";
 /** Limits on the number of pending calls and on their total request size. Further calls are rejected immediately. */
 const CALLS_MAX = 65_536;
 const CALL_BYTES_MAX = 2 ** 28;
-/** Number of UNAVAILABLE errors, with no successful response in between, that triggers a failover. */
-const UNAVAILABLE_MAX = 3;
 /** Minimum time in milliseconds to keep a session before failing over from a member that is not serving requests. */
 const SETTLE_MS = 1000;
-/** How long a member may complete neither a lease renewal nor a write. This is longer than an election. */
-const STALL_MS = 2500;
 /** Initial and maximum delay before retrying a rejected request. */
 const RETRY_MS = [10, 500] as const;
 
@@ -66,9 +53,7 @@ export class Session implements Owner, Sender, Carrier, Host {
   /** Calls that are held until the pending fence completes. */
   readonly #heldBack = new Set<Call>();
   readonly #inflight = new Map<number, Call>();
-  #answeredAt = 0;
-  #writtenAt = 0;
-  #unavailableCount = 0;
+  readonly #progress = new Progress();
   #ending = new AbortController();
   /** Whether a member has welcomed the session that `#ending` stands for. */
   #isWelcomed = false;
@@ -181,19 +166,11 @@ export class Session implements Owner, Sender, Carrier, Host {
 
   #expire(call: Call): void {
     const error = call.expired(this.#obstacle(call));
-    // A member refuses a hidden key just before the deadline, which leaves a retry little time.
-    const wasHidden = call.lastError?.reason === "KeyHidden";
-    const isUnanswered = this.#forget(call) && this.#answeredAt < call.sentAt && !wasHidden;
+    const isUnanswered = this.#forget(call) && this.#progress.isSilentSince(call);
     call.reject(error);
-    const isUrgent = this.#endangersLease(call, error);
+    const isUrgent = this.#progress.endangersLease(call, error);
     if (isUnanswered || isUrgent) this.leave(error.message, isUrgent);
     this.#sendWaiting();
-  }
-
-  /** Returns whether a call is a lease renewal that has failed because the member has stopped serving. */
-  #endangersLease({ renewingSince }: Call, error: ZetcdError): boolean {
-    if (renewingSince === undefined || error.code === RESOURCE_EXHAUSTED) return false;
-    return now() - Math.max(renewingSince, this.#writtenAt, this.connector.openedAt) >= STALL_MS;
   }
 
   /** Returns an error that explains why a call cannot be sent, or undefined if nothing is blocking it. */
@@ -227,13 +204,7 @@ export class Session implements Owner, Sender, Carrier, Host {
     } else {
       this.#fail(call, refused(refusal));
     }
-    if (refusal.reason === "KeyHidden") {
-      // The member serves, and the others hide the key too.
-      this.#answeredAt = this.connector.heardAt;
-      this.#unavailableCount = 0;
-    } else if (refusal.code === UNAVAILABLE && ++this.#unavailableCount >= UNAVAILABLE_MAX) {
-      this.leave(refusal.message);
-    }
+    if (this.#progress.refused(refusal, this.connector.heardAt)) this.leave(refusal.message);
   }
 
   // --- answers ----------------------------------------------------------------------------------
@@ -261,15 +232,15 @@ export class Session implements Owner, Sender, Carrier, Host {
     if (call.login !== undefined) this.login.adopt(call.login, response["token"] as string);
     this.#inflight.delete(id);
     this.#forget(call);
-    this.#answeredAt = this.connector.heardAt;
-    if (!call.isRepeatable) this.#writtenAt = this.#answeredAt;
-    this.connector.failures = this.#unavailableCount = 0;
+    this.#progress.served(this.connector.heardAt);
+    if (!call.isRepeatable) this.#progress.writtenAt = this.connector.heardAt;
+    this.connector.failures = 0;
     call.resolve(response);
     this.#sendWaiting();
   }
 
   #onPartial(id: number, frame: Buffer): void {
-    this.#answeredAt = this.connector.heardAt;
+    this.#progress.answeredAt = this.connector.heardAt;
     const call = this.#inflight.get(id);
     if (call === undefined) return;
     if (call.response !== "RangeResponse") throw new CodecError(`parts of a ${call.response}`);
@@ -383,8 +354,8 @@ export class Session implements Owner, Sender, Carrier, Host {
     this.fence.opened(welcome);
     const fields = { endpoint: this.connector.endpoint, fence: String(this.fence.isAvailable) };
     this.#settings.log("info", "session opened", fields);
-    this.#answeredAt = this.connector.heardAt;
-    this.#unavailableCount = 0;
+    this.#progress.served(this.connector.openedAt);
+    this.#progress.writtenAt = this.connector.openedAt;
     if (this.login.isDue) this.#logIn();
     else this.#serve();
   }

@@ -100,8 +100,9 @@ describe("a recipe that keeps failing", { concurrency: true }, () => {
     const [client, errors] = await logging(context, "registration not renewed", (request, gateway) => {
       const { kind, value } = request.message;
       if (kind === "LeaseGrantRequest") gateway.reply(request, "LeaseGrantResponse", { header, id: 11, ttl: 1 });
-      if (kind === "LeaseKeepAliveRequest")
+      if (kind === "LeaseKeepAliveRequest") {
         gateway.reply(request, "LeaseKeepAliveResponse", { header, id: 11, ttl: 60 });
+      }
       if (kind === "RangeRequest") gateway.reply(request, "RangeResponse", { header, kvs: [{ ...KV, lease: 11 }] });
       if (kind !== "PutRequest") return;
       values.push(String(value));
@@ -120,9 +121,9 @@ describe("a recipe that keeps failing", { concurrency: true }, () => {
     const hiding: Answer = (request, gateway) => {
       const { kind } = request.message;
       until ??= performance.now() + 3000;
-      if (kind === "WatchCreateRequest")
+      if (kind === "WatchCreateRequest") {
         gateway.reply(request, "WatchResponse", { header, watchId: 0, created: true, sequence: 1 }, FRAMES.WATCH);
-      else if (kind === "RangeRequest" && performance.now() < until) gateway.refuse(request, KEY_HIDDEN);
+      } else if (kind === "RangeRequest" && performance.now() < until) gateway.refuse(request, KEY_HIDDEN);
       else if (kind === "RangeRequest") gateway.reply(request, "RangeResponse", { header, kvs: [KV] });
     };
     const [client, errors] = await logging(context, "cache waits for hidden keys", hiding, 2000);
