@@ -12,75 +12,10 @@ from protocol.conformance.__main__ import PYTHON
 from protocol.conformance.driver import Driver
 from protocol.conformance.matrix import built, clients_here
 from protocol.conformance.party import insist
-from tests.certificates import Authority
-from tests.integration.cluster import PATIENCE_SECONDS, Cluster, wait_until
-from zetcd.client import Client, ClientOptions
-from zetcd.client.curve import CurveOptions
-from zetcd.common.keys.curve import write_keys
-from zetcd.errors import ZetcdError
+from tests.integration.cluster import PATIENCE_SECONDS
+from tests.integration.replacement import PAUSE_SECONDS, Scene, advertised
 
-#: Clients ask for the members once a minute.
-PAUSE_SECONDS = 65
 TTL_SECONDS = 15
-
-
-class Scene:
-    """A cluster with a login, whose members are replaced."""
-
-    def __init__(self, stack, directory, is_encrypted):
-        self.keys, self.flags, self._settings = {}, ["--user=root:secret"], ""
-        self._scheme = "https" if is_encrypted else "http"
-        self.tls_flags = []
-        if is_encrypted:
-            write_keys(directory, "member")
-            authority = Authority(directory)
-            issued = authority.issue("member", addresses=("127.0.0.1",))
-            self.keys = {"server_keys_file": f"{directory}/member.pub"}
-            self.tls_flags = [f"--cacert={authority.file}"]
-            self._settings = (
-                f'native-key-file = "{directory}/member.key"\n[client-transport-security]\n'
-                f'cert-file = "{issued.certificate}"\nkey-file = "{issued.key}"\n'
-            )
-        self.cluster = Cluster(directory, equip=self._equip)
-        stack.push(self.cluster)
-        self.cluster.start_missing()
-        with self.client() as client:
-            client.user_add("root", "secret")
-            client.role_add("root")
-            client.user_grant_role("root", "root")
-            client.auth_enable()
-
-    def _equip(self, node):
-        node.parameters, node.settings = "bcrypt-cost = 4\n", self._settings
-        node.client_scheme = self._scheme
-
-    def client(self):
-        options = ClientOptions(curve=CurveOptions(**self.keys))
-        endpoints = [each.endpoint for each in self.cluster.running]
-        return Client(
-            endpoints, options=options, timeout=PATIENCE_SECONDS, user="root", password="secret"
-        )
-
-    def insist(self, call):
-        def attempt():
-            with contextlib.suppress(ZetcdError), self.client() as client:
-                return call(client)
-
-        return wait_until(attempt, "the cluster accepts the change")
-
-    def replace(self, old):
-        new = self.cluster.new_node()
-        new.write_config(extra=f'join = ["{old.peer_url}"]')
-        added = self.insist(lambda x: x.member_add([new.peer_url], is_learner=True)).member.id
-        new.start()
-        self.insist(lambda x: x.member_promote(added))
-
-        def remove(client):
-            ids = [x.id for x in client.member_list().members if x.name == old.name]
-            return not ids or client.member_remove(*ids)
-
-        self.insist(remove)
-        old.kill()
 
 
 def command_line(stack, scene, endpoints, *arguments):
@@ -105,20 +40,22 @@ def test_every_client_follows_three_replacements(is_encrypted, tmp_path):
             stack.callback(lambda driver=driver: run(driver.stop()))
         scene = Scene(stack, tmp_path, is_encrypted)
         founders = list(scene.cluster.nodes)
+        endpoints = [advertised(each, each.endpoint) for each in founders]
         login = {"user": "root", "password": "secret", "timeout_ms": 20_000, **scene.keys}
         for name, driver in drivers.items():
-            run(insist(driver, "open", endpoints=scene.cluster.endpoints, **login))
+            run(insist(driver, "open", endpoints=endpoints, **login))
             run(insist(driver, "watch", key="step"))
             run(insist(driver, "lock", key=f"locks/{name}", ttl=TTL_SECONDS))
         # These two use etcd's API.
-        urls = [each.client_url for each in founders]
+        urls = [advertised(each, each.client_url) for each in founders]
         watcher = command_line(stack, scene, urls, "watch", "step", "--rev=1")
         holder = command_line(stack, scene, urls, "lock", "locks/zetcdctl", f"--ttl={TTL_SECONDS}")
         assert holder.stdout.readline().startswith("locks/zetcdctl/")
         locks = scene.insist(lambda client: client.get_prefix("locks/")).kvs
 
         for old in founders:
-            scene.replace(old)
+            scene.add()
+            scene.remove(old)
             scene.insist(lambda client, old=old: client.put("step", old.name))
             time.sleep(PAUSE_SECONDS if old is not founders[-1] else TTL_SECONDS + 5)
 

@@ -9,7 +9,8 @@ import time
 import pytest
 
 from protocol.conformance.matrix import CLIENTS
-from tests.integration.cluster import PATIENCE_SECONDS, wait_until
+from tests.integration.cluster import PATIENCE_SECONDS, Cluster, client_of, wait_until
+from tests.integration.replacement import HOST, PAUSE_SECONDS, Scene
 from tests.integration.snapshot_files import zetcdutl
 from tests.rig.faults import launched
 from tests.rig.proxy import Proxies
@@ -42,11 +43,11 @@ def programs(build, tmp_path_factory):
 class Services(contextlib.ExitStack):
     """The three services. They append to one file, which therefore orders their steps."""
 
-    def __init__(self, programs, endpoints, directory):
+    def __init__(self, programs, endpoints, directory, connect=None):
         super().__init__()
         self._programs, self.endpoints, self._path = programs, endpoints, directory / "output"
         self._output = self.enter_context(self._path.open("a", buffering=1))
-        self._all = list(dict.fromkeys(endpoints.values()))
+        self._connect = connect or (lambda: Client(endpoints.values()))
         self.processes = {}
         for name in programs:
             self.start(name)
@@ -74,7 +75,7 @@ class Services(contextlib.ExitStack):
         return terms, leader
 
     def attempt(self, call):
-        with contextlib.suppress(ZetcdError), Client(self._all) as client:
+        with contextlib.suppress(ZetcdError), self._connect() as client:
             return call(client)
         return None
 
@@ -102,6 +103,22 @@ def assert_no_candidate_queues_behind_itself(cluster, since):
         for revision in range(since, client.get("any").header.revision + 1):
             names = [each.value for each in client.get_prefix("scheduler/", revision=revision).kvs]
             assert len(names) == len(set(names))
+
+
+def restore(cluster, file):
+    # The members serve until their successors are ready, so the leader's lease outlasts the outage.
+    for node in cluster.nodes:
+        zetcdutl(
+            "snapshot", "restore", file, "--name", node.name,
+            "--data-dir", node.directory / "restored",
+            "--initial-cluster", cluster.initial_cluster,
+            "--initial-advertise-peer-urls", node.advertised_url,
+        )  # fmt: skip
+    cluster.kill_all()
+    for node in cluster.nodes:
+        node.wipe()
+        (node.directory / "restored").rename(node.data_dir)
+    cluster.start_missing()
 
 
 @pytest.mark.parametrize("name", SOURCES)
@@ -154,19 +171,58 @@ def test_the_services_outlast_kills_a_partition_and_a_restore(programs, tmp_path
                 with (tmp_path / "copy.db").open("wb") as file:
                     client.save_snapshot(file.write)
                 client.put("settings/greeting", "lost")
-            # The members serve until their successors are ready, so the leader's lease outlasts the outage.
-            for node in cluster.nodes:
-                zetcdutl(
-                    "snapshot", "restore", tmp_path / "copy.db", "--name", node.name,
-                    "--data-dir", node.directory / "restored",
-                    "--initial-cluster", cluster.initial_cluster,
-                    "--initial-advertise-peer-urls", node.advertised_url,
-                )  # fmt: skip
-            cluster.kill_all()
-            for node in cluster.nodes:
-                node.wipe()
-                (node.directory / "restored").rename(node.data_dir)
-            cluster.start_missing()
+            restore(cluster, tmp_path / "copy.db")
             cluster.wait_serving()
         services.settle("the-end")
         assert {name for name, _ in services.terms()[0]} == set(programs)
+
+
+def test_the_services_outlast_a_replacement_of_all_members_and_a_restore(programs, tmp_path):
+    with contextlib.ExitStack() as stack:
+        scene = Scene(stack, tmp_path, is_encrypted=True)
+        cluster, founders = scene.cluster, list(scene.cluster.nodes)
+        # The files of `zetcd grant`, from whose URLs clients derive the native ones.
+        urls = ",".join(f"https://{HOST}:{each.native_port - 3}" for each in founders)
+        (tmp_path / "client.env").write_text(f"ETCDCTL_ENDPOINTS={urls}\n")
+        (tmp_path / "members.pub").write_text((tmp_path / "member.pub").read_text())
+        (tmp_path / "owner").write_text("root\n")
+        (tmp_path / "password").write_text("secret")
+        arguments = dict.fromkeys(programs, tmp_path)
+        services = stack.enter_context(Services(programs, arguments, tmp_path, scene.client))
+
+        def state():
+            keys = scene.insist(lambda x: x.range("scheduler/", "services0")).kvs
+            return keys, services.terms()
+
+        services.settle("founders")
+        before = state()
+        for old in founders:
+            scene.add()
+            if old is founders[-1]:
+                time.sleep(PAUSE_SECONDS)
+            scene.remove(old)
+        time.sleep(OUTAGE_SECONDS)
+        services.settle("replaced")
+        assert state() == before, "no lease was lost"
+
+        with scene.client() as client, (tmp_path / "copy.db").open("wb") as file:
+            client.save_snapshot(file.write)
+            old_id = client._members.cluster_id
+        for node in cluster.nodes:
+            node.write_config(cluster.initial_cluster)
+        restore(cluster, tmp_path / "copy.db")
+        services.settle("restored")
+        assert scene.insist(lambda x: x.get("any") and x._members.cluster_id) != old_id
+
+
+def test_the_services_start_while_a_restore_hides_keys(programs, tmp_path):
+    with Cluster(tmp_path, 1) as cluster:
+        with client_of(cluster) as client, (tmp_path / "copy.db").open("wb") as file:
+            lease = client.lease_grant(OUTAGE_SECONDS).id
+            for key in ("settings/leased", f"scheduler/{lease:x}", "services/python"):
+                client.put(key, "former", lease=lease)
+            client.save_snapshot(file.write)
+        restore(cluster, tmp_path / "copy.db")
+        cluster.wait_serving()
+        with Services(programs, dict.fromkeys(programs, *cluster.endpoints), tmp_path) as services:
+            services.settle("started")

@@ -1,20 +1,19 @@
 """Tests that a twin, which has the id of a client's cluster, gets no request of a client with default options."""
 
 import contextlib
-import socket
 import subprocess
 import sys
 
 import pytest
 
 from tests.integration.cluster import PATIENCE_SECONDS, Cluster, wait_until
+from tests.integration.replacement import HOST
 from tests.rig.relay import Relay
 from zetcd.client import Client, ClientOptions
 from zetcd.errors import NotConnected, ZetcdError
 
 pytestmark = [pytest.mark.integration, pytest.mark.timeout(900)]
-#: Clients do not take this machine's name for a loopback address.
-NAME, LOOPBACK = socket.gethostname(), "127.0.0.1"
+LOOPBACK = "127.0.0.1"
 SCHEMES = ["tcp", "http"]
 
 
@@ -81,7 +80,7 @@ class Sites:
 @pytest.mark.parametrize("scheme", SCHEMES)
 @pytest.mark.parametrize(
     ("host", "advertises_port"),
-    [(LOOPBACK, False), (LOOPBACK, True), (NAME, False)],
+    [(LOOPBACK, False), (LOOPBACK, True), (HOST, False)],
     ids=["tunnel", "tunnel-at-an-advertised-port", "proxy-or-node-port"],
 )
 def test_a_client_waits_for_its_forwarded_ports(scheme, host, advertises_port, stack, tmp_path):
@@ -135,7 +134,7 @@ def test_a_removed_member_that_starts_afresh_gets_no_request(scheme, stack, tmp_
 
 
 def test_a_mirror_follows_only_on_request(stack, tmp_path):
-    sites = Sites(stack, tmp_path, "tcp", NAME, advertises_port=True)
+    sites = Sites(stack, tmp_path, "tcp", HOST, advertises_port=True)
     client = stack.enter_context(Client(sites.urls, timeout=PATIENCE_SECONDS))
     with Client(sites.twin.endpoint, timeout=PATIENCE_SECONDS) as source:
         source.put("key", "0")
