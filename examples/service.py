@@ -1,6 +1,6 @@
 """A service that stays registered, caches its settings, and runs one scheduler among all of its instances.
 
-python service.py DIRECTORY NAME               with the directory from `zetcd grant`
+python service.py DIRECTORY NAME               with a grant for services/, settings/ and scheduler/
 python service.py tcp://127.0.0.1:2382 NAME    with a development cluster
 """
 
