@@ -65,6 +65,22 @@ def test_the_c_example_is_the_one_that_is_compiled() -> None:
     assert example in (matrix.CLIENTS / "c/README.md").read_text()
 
 
+#: The files that decide where each client connects, and how many lines they may have together.
+_FOLLOWING = {
+    "python": ("../zetcd/client", "membership.py", 156),
+    "go": ("go", "listing.go membership.go", 242),
+    "rust": ("rust/src", "route.rs session/listing.rs", 358),
+    "typescript": ("typescript/src", "membership.ts", 187),
+}
+
+
+@pytest.mark.parametrize("language", _FOLLOWING)
+def test_the_code_that_follows_the_membership_stays_short(language: str) -> None:
+    folder, names, limit = _FOLLOWING[language]
+    texts = [(matrix.CLIENTS / folder / name).read_text() for name in names.split()]
+    assert sum(text.count("\n") for text in texts) <= limit
+
+
 #: Maps each file to the pattern that precedes the client version in it. Go modules do not record their version in a
 #: file.
 _BEFORE_VERSION = {
