@@ -3,14 +3,17 @@
 import logging
 import re
 from concurrent.futures import ThreadPoolExecutor
+from contextlib import suppress
 from pathlib import Path
 
 import pytest
 
 from tests.integration.cluster import PATIENCE_SECONDS, Cluster, client_of, wait_until
-from tests.integration.snapshot_files import make_member
+from tests.integration.snapshot_files import zetcdutl
+from tests.rig.faults import launched
+from tests.rig.proxy import Proxies
 from zetcd.client import Client, LeaseSession, Lock
-from zetcd.errors import KeyHidden, LeaseNotFound
+from zetcd.errors import KeyHidden, LeaseNotFound, ZetcdError
 from zetcd.health.verdict import Status, codes
 
 pytestmark = pytest.mark.integration
@@ -18,11 +21,15 @@ LEADER, HOLDER = 7, 8
 
 
 def restore(cluster: Cluster, file: Path, *flags: str) -> None:
-    (node,) = cluster.nodes
     cluster.kill_all()
-    node.wipe()
-    make_member(node, "snapshot", "restore", file, *flags)
-    node.start_serving()
+    for node in cluster.nodes:
+        node.wipe()
+        own = ("--data-dir", node.data_dir, "--name", node.name)
+        peers = ("--initial-cluster", cluster.initial_cluster)
+        url = ("--initial-advertise-peer-urls", node.advertised_url)
+        zetcdutl("snapshot", "restore", file, *own, *peers, *url, *flags)
+    cluster.start_missing()
+    cluster.wait_serving()
 
 
 def notes(client: Client) -> list[str]:
@@ -41,6 +48,7 @@ def test_a_restore_hides_keys_until_their_leases_end_and_a_move_does_not(tmp_pat
         restore(cluster, file)
         with client_of(cluster, timeout=30) as client:
             assert client.get(b"plain").kvs[0].value == b"kept"
+            assert b"service/leader" in [x.key for x in client.get_prefix(b"", keys_only=True).kvs]
             with pytest.raises(KeyHidden) as raised:
                 client.delete(b"service/leader", prev_kv=True, timeout=1)
             with pytest.raises(KeyHidden):
@@ -86,3 +94,28 @@ def test_a_new_cache_waits_for_a_hidden_key_and_the_others_stay_connected(url, t
                 assert cache.copy() == {b"service/plain": b"kept"}
             assert len(caplog.records) == 1
             assert client._session.connections_count == 1
+
+
+@pytest.mark.parametrize("url", ["endpoint", "client_url"])
+def test_a_waiting_write_does_not_keep_its_client_at_a_member_that_is_cut_off(url, tmp_path):
+    file, proxies = tmp_path / "copy.db", Proxies()
+    with ThreadPoolExecutor() as pool, launched(tmp_path, [proxies]) as cluster:
+        with client_of(cluster) as client, file.open("wb") as written:
+            client.put(b"leader", b"former", lease=client.lease_grant(60, LEADER).id)
+            client.save_snapshot(written.write)
+        restore(cluster, file)
+        nodes = [*cluster.followers(), cluster.leader()]
+        with Client([getattr(each, url) for each in nodes], timeout=PATIENCE_SECONDS) as client:
+            held = pool.submit(client.put, b"leader", b"next", prev_kv=True)
+            with pytest.raises(KeyHidden):
+                client.get(b"leader", timeout=2)
+            proxies.isolate(nodes[0].name)
+
+            def can_write():
+                with suppress(ZetcdError):
+                    return client.put(b"plain", timeout=2)
+
+            wait_until(can_write, "the client has moved")
+            assert not held.done()
+            client.lease_revoke(LEADER)
+            assert held.result(PATIENCE_SECONDS).prev_kv is None

@@ -77,6 +77,7 @@ class RequestPipeline:
             rounds,
             options.defects,
             timeout_seconds=options.request_timeout_seconds,
+            election_timeout_seconds=options.election_timeout_seconds,
             awaits_leader=awaits_leader,
         )
         self.serving_state = self.gate.serving_state
@@ -98,7 +99,7 @@ class RequestPipeline:
         self.write_check = WriteCheck(options, self._queues)
         self.failures.listener = self.write_check.failed
         self.node = NodeMessageHandler(options, replies, self._queues, self._router, self._timeouts)
-        self.leader_absence = self.node.leader_absence
+        self.leader_absence = self.gate.leader_absence
 
     # --- requests -------------------------------------------------------------------------------
 

@@ -32,6 +32,7 @@ from zetcd.errors import (
     UserNotFound,
     ZetcdError,
 )
+from zetcd.gateway.admission.leader_absence import LeaderAbsence
 from zetcd.gateway.pending import (
     INTERNAL_CREDENTIALS,
     Credentials,
@@ -181,6 +182,7 @@ class ReadinessGate:
         defects: Defects,
         *,
         timeout_seconds: float,
+        election_timeout_seconds: float,
         awaits_leader: bool,
     ) -> None:
         """Create a closed gate. If ``awaits_leader`` is set, requests wait for an election instead of failing."""
@@ -197,6 +199,7 @@ class ReadinessGate:
         #: The confirmations in progress.
         self._tickets: dict[Pending, Confirmation] = {}
         self.serving_state = ServingState(self._wake_waiters)
+        self.leader_absence = LeaderAbsence(election_timeout_seconds)
 
     @property
     def is_clear(self) -> bool:

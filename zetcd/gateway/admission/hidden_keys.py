@@ -4,7 +4,7 @@ The store has no index of inherited leases, so a gateway searches its leases in 
 list. A single key can be looked up in the store meanwhile.
 
 Invariants
-    - The list only suggests keys. The store decides, so a key that was deleted or has a new lease hides nothing.
+    - A key is hidden if the search found it and the store still has it on the same lease, for gets and ranges alike.
     - A call's work is limited by `STEP_RECORDS` and by the size of the request, whatever the size of the store.
 """
 
@@ -31,27 +31,21 @@ LISTED_KEYS_MAX: Final = 65_536
 class Hidden(NamedTuple):
     """The reason why a request has to wait."""
 
-    #: The index key of a hidden key, or empty if the gateway cannot name one.
+    #: The index key of a hidden key, or empty if the gateway needs only a few more steps to decide.
     place: bytes = b""
     lease: LeaseID = 0
-    #: The lease's TTL, or 0 if the gateway needs only a few more steps to decide.
     ttl: int = 0
 
 
 _UNDECIDED: Final[Hidden] = Hidden()
 
 
-def _hiding_lease(transaction: ReadTransaction, lease_id: LeaseID) -> Lease | None:
-    lease = load_lease(transaction, lease_id)
-    return lease if lease is not None and lease.hides_keys else None
-
-
 def hidden_at(transaction: ReadTransaction, place: bytes, lease_id: LeaseID) -> Hidden | None:
     """Return the reason to wait for an index key, if it is still attached to this lease and the lease hides it."""
     if transaction.table(Table.LEASE_KEYS).seek_value(pack_lease(lease_id), place) != place:
         return None
-    lease = _hiding_lease(transaction, lease_id)
-    return None if lease is None else Hidden(place, lease_id, lease.granted_ttl)
+    lease = load_lease(transaction, lease_id)
+    return Hidden(place, lease_id, lease.granted_ttl) if lease and lease.hides_keys else None
 
 
 class HiddenKeys:
@@ -88,7 +82,7 @@ class HiddenKeys:
     def advance(self, transaction: ReadTransaction) -> None:
         """Continue the search by one step, or forget some of the leases that hide nothing any more."""
         if not self.is_searching:
-            self._forget_leases(transaction)
+            self._last_to_expire(transaction)
             return
         if not self._unlisted and self._next_lease is not None:
             leases, self._next_lease = inherited_leases(transaction, self._next_lease, STEP_RECORDS)
@@ -116,19 +110,20 @@ class HiddenKeys:
                 self._next_place = places[-1] + b"\0"
             left -= max(1, len(places))
 
-    def _forget_leases(self, transaction: ReadTransaction) -> None:
+    def _last_to_expire(self, transaction: ReadTransaction) -> Hidden | None:
+        """Return a hidden key with the longest TTL. Leases that hide nothing any more are forgotten on the way."""
         attached = transaction.table(Table.LEASE_KEYS)
         for _ in range(STEP_RECORDS):
-            ttl = self.longest_ttl
-            if not ttl:
-                return
+            if not (ttl := self.longest_ttl):
+                return None
             leases = self._leases[ttl]
-            has_keys = attached.get(pack_lease(leases[-1])) is not None
-            if has_keys and _hiding_lease(transaction, leases[-1]) is not None:
-                return
+            place = attached.get(pack_lease(leases[-1]))
+            if place is not None and (hidden := hidden_at(transaction, place, leases[-1])):
+                return hidden
             leases.pop()
             if not leases:
                 del self._leases[ttl]
+        return _UNDECIDED
 
     def first_among(self, transaction: ReadTransaction, read: list[Revealed]) -> Hidden | None:
         """Return the reason why a request that reads these keys has to wait, or None if it need not."""
@@ -140,8 +135,9 @@ class HiddenKeys:
                 continue
             if each.range_end:
                 hidden = self._in_range(transaction, view, each)
-            else:
-                hidden = _of_key(transaction, view, each.key)
+            elif hidden := _of_key(transaction, view, each.key):
+                is_found = self._in_range(transaction, view, Revealed(each.key, each.key + b"\0"))
+                hidden = hidden if is_found else None
             if hidden is not None:
                 return hidden
         return None
@@ -151,7 +147,7 @@ class HiddenKeys:
             return _UNDECIDED
         start, stop = scan_bounds(read.key, read.range_end)
         if self._high and start <= self._high and (stop is None or self._low < stop):
-            return Hidden(ttl=self.longest_ttl) if self._leases else None
+            return self._last_to_expire(transaction)
         listed = self._listed
         first = at = bisect_left(listed, (start,))
         hidden: Hidden | None = None

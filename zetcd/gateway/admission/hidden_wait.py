@@ -6,13 +6,13 @@ Invariants
     - No request fails for lack of room while it only waits for the search, which every cluster runs.
 """
 
-from math import ceil
+from math import ceil, inf
 from typing import Final, NamedTuple
 
 from zetcd.core.lease.lessor import HIDING_TTL_SECONDS_MAX, LessorOptions
 from zetcd.core.mvcc.backend import Backend, ReadTransaction
-from zetcd.errors import KeyHidden
-from zetcd.gateway.admission.gate import ReadinessGate, Step
+from zetcd.errors import KeyHidden, NoLeader, ZetcdError
+from zetcd.gateway.admission.gate import ReadinessGate, Step, requirement_of
 from zetcd.gateway.admission.hidden_keys import Hidden, HiddenKeys, hidden_at
 from zetcd.gateway.admission.revealed import revealed_by
 from zetcd.gateway.options import GatewayOptions
@@ -106,7 +106,7 @@ class HiddenWait:
         """Hold a request if it reads a hidden key, and return whether it does. ``step`` is run when the key is gone.
 
         Raises:
-            KeyHidden: the request cannot wait.
+            KeyHidden, NoLeader: the request cannot wait.
         """
         keys, read = self._current_keys(), revealed_by(pending.request)
         if keys is None or not read or pending.credentials is INTERNAL_CREDENTIALS:
@@ -115,8 +115,8 @@ class HiddenWait:
         if hidden is None:
             return False
         is_full = len(self._held) >= self._held_max or self._held_bytes >= _HELD_BYTES_MAX
-        if (is_full and hidden.ttl) or self._is_overdue(pending, hidden, now):
-            raise self._error(hidden, now)
+        if refusal := self._refusal(pending, hidden, now, is_full=is_full):
+            raise refusal
         self._hold(_Held(pending, step, hidden), now)
         return True
 
@@ -129,27 +129,31 @@ class HiddenWait:
         deadline = now + self._options.request_timeout_seconds
         pending.deadline = max(pending.deadline, min(deadline, pending.client_deadline or deadline))
 
-    def _is_overdue(self, pending: Pending, hidden: Hidden, now: float) -> bool:
-        if self._state.is_stopping or now >= pending.started + WAIT_SECONDS_MAX:
-            return True
-        deadline = pending.client_deadline
-        return hidden.ttl > 0 and deadline is not None and now >= deadline - ANSWER_SECONDS
+    def _refusal(
+        self, pending: Pending, hidden: Hidden, now: float, *, is_full: bool = False
+    ) -> ZetcdError | None:
+        """Return the error for a request that cannot wait any longer."""
+        state, must_end = self._state, now >= pending.started + WAIT_SECONDS_MAX
+        if hidden.ttl:
+            is_cut_off = self._gate.leader_absence.has_timed_out
+            if is_cut_off and state.waits_for_leader(requirement_of(pending.request)):
+                # A client stays at this member while it has a write here, and `KeyHidden` is no reason to leave.
+                return NoLeader()
+            must_end |= is_full or now >= (pending.client_deadline or inf) - ANSWER_SECONDS
+        return self._error(hidden, now) if must_end or state.is_stopping else None
 
     def _error(self, hidden: Hidden, now: float) -> KeyHidden:
         if not hidden.ttl:
             return KeyHidden("this member is still looking for such keys; try again")
-        lease = f"{hidden.lease:016x}" if hidden.lease else "ID"
-        subject = (
-            f"its lease {lease} is" if hidden.lease else "the range may have keys whose lease is"
-        )
+        lease = f"{hidden.lease:016x}"
         seconds = self._seconds_left(hidden.ttl, now)
         if self._state.record.is_standby:
-            return KeyHidden(f"{subject} from before the source's recovery, and ends there")
+            return KeyHidden(f"lease {lease} is from before the source's recovery, and ends there")
         when = (
             f"in about {seconds} s" if self._state.info.leader else f"{seconds} s after an election"
         )
         return KeyHidden(
-            f"{subject} from before the recovery, and expires {when}; try again then, or if its holder has "
+            f"lease {lease} is from before the recovery, and expires {when}; try again then, or if its holder has "
             f"stopped, run: zetcdctl lease revoke {'-- ' * (hidden.lease < 0)}{lease}"
         )
 
@@ -200,17 +204,17 @@ class HiddenWait:
                 # The later stages measure their time limits from here.
                 pending.started = now
                 self._gate.run(held.step, pending)
-            elif self._is_overdue(pending, held.hidden, now):
-                self._replies.fail(pending, self._error(held.hidden, now))
+            elif refusal := self._refusal(pending, held.hidden, now):
+                self._replies.fail(pending, refusal)
             else:
                 self._hold(held, now)
 
     def _may_go_on(self, transaction: ReadTransaction, hidden: Hidden) -> bool:
         if hidden.place:
             return hidden_at(transaction, hidden.place, hidden.lease) is None
-        return not hidden.ttl and self._keys is not None and not self._keys.is_searching
+        return self._keys is not None and not self._keys.is_searching
 
     def wake_at(self) -> float:
         if self._keys is not None and self._readable_store() is not None:
             return 0.0 if self._keys.is_searching else self._poll_at
-        return self._poll_at if self._held else float("inf")
+        return self._poll_at if self._held else inf

@@ -54,8 +54,10 @@ def revealed_by(request: Message) -> list[Revealed]:
 
 
 def _of_range(request: RangeRequest) -> list[Revealed]:
-    counts_all = request.count_only and request.key == _FIRST_KEY and request.range_end == TO_END
-    if counts_all or _finds_predecessor(request):
+    is_whole_store = request.key == _FIRST_KEY and request.range_end == TO_END
+    if (is_whole_store and (request.count_only or request.keys_only)) or _finds_predecessor(
+        request
+    ):
         return []
     is_first_only = (
         request.limit == 1

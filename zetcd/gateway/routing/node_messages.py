@@ -15,7 +15,6 @@ from zetcd.errors import (
     ZetcdError,
 )
 from zetcd.gateway.admission.gate import Confirmation
-from zetcd.gateway.admission.leader_absence import LeaderAbsence
 from zetcd.gateway.options import GatewayOptions
 from zetcd.gateway.pending import Pending, Replies
 from zetcd.gateway.routing.request_queues import RequestQueues, ToApply, ToRaft
@@ -97,7 +96,6 @@ class NodeMessageHandler:
         self._gate = queues.gate
         self._serving_state = queues.gate.serving_state
         self._limits = queues.auth_interceptor.limits
-        self.leader_absence = LeaderAbsence(options.election_timeout_seconds)
         #: Whether the apply actor is busy with a slow log entry.
         self.is_apply_busy = False
         #: Whether the store was recently unreadable because it was replaced or fell behind.
@@ -296,9 +294,9 @@ class NodeMessageHandler:
         before = self._queues.info
         self._queues.record_leader(info)
         self._queues.reads.hidden.record_leader(info, now)
-        self.leader_absence.record(now, has_leader=bool(info.leader))
+        self._gate.leader_absence.record(now, has_leader=bool(info.leader))
         if before.leader and not info.leader and info.term > before.term:
-            self.leader_absence.expect_successor(now)
+            self._gate.leader_absence.expect_successor(now)
         self._serving_state.record_raft(info)
         self.was_unreadable |= not self.is_readable()
         if before.leader and info.leader != before.leader:

@@ -10,7 +10,7 @@ from tests.unit.gateway.etcd.stage import EtcdStage
 from tests.unit.gateway.stage import ALICE, BOB, NODE, TERM, Stage, options_of
 from zetcd.core.apply.standby_record import save_record
 from zetcd.core.apply.tables import save_lease
-from zetcd.errors import Code, Compacted, KeyHidden, RetryClass
+from zetcd.errors import Code, Compacted, KeyHidden, NoLeader, RetryClass
 from zetcd.gateway.admission.hidden_keys import STEP_RECORDS, HiddenKeys
 from zetcd.gateway.admission.hidden_wait import POLL_SECONDS, WAIT_SECONDS_MAX
 from zetcd.gateway.admission.revealed import Revealed
@@ -170,6 +170,7 @@ def test_a_put_carries_nothing_over_from_the_key(hiding, request_):
         RangeRequest(b"a", HELD),
         RangeRequest(HELD + b"\0", b"x"),
         RangeRequest(**EVERYTHING, count_only=True),
+        RangeRequest(**EVERYTHING, keys_only=True),
         RangeRequest(**EVERYTHING, limit=1),
         RangeRequest(**QUEUE, **BY_AGE, max_create_revision=9),
         enqueue(b"n/3"),
@@ -210,6 +211,16 @@ def test_the_wait_ends_when_the_key_leaves_the_old_lease(hiding, change, values)
     pass_time(hiding, POLL_SECONDS)
     found = hiding.answer(request_id).kvs if hiding.has_answer(request_id) else None
     assert (None if found is None else [each.value for each in found]) == values
+
+
+@pytest.mark.parametrize("key", [b"a", b"fresh", b"f" * 600], ids=["old", "new", "long"])
+def test_gets_and_ranges_show_a_key_that_is_put_on_an_old_lease_later(hiding, key):
+    hiding.settle()
+    hiding.do(PutRequest(key, b"later", MINUTE))
+    for read in (RangeRequest(key), RangeRequest(key, b"g", limit=1), RangeRequest(key, b"g")):
+        assert hiding.do(read).kvs[0].value == b"later"
+    assert hiding.do(TxnRequest((is_created_at(key, 0),), (PutRequest(b"b"),))).succeeded is False
+    waiting(hiding, RangeRequest(HELD))
 
 
 def test_a_new_lease_with_the_old_id_hides_nothing(hiding):
@@ -268,6 +279,36 @@ def test_a_stopping_member_sends_the_waiting_calls_away(hiding):
     hiding.gateway.drain(hiding.now, 2)
     hiding.turn(POLL_SECONDS)
     assert hiding.error(request_id).retry == RetryClass.SAFE
+
+
+GUARDED = TxnRequest((is_created_at(HELD, CREATED),), (PutRequest(b"guarded"),))
+
+
+def lose_leader(stage):
+    stage.step_node(LeaderInfo(TERM, 0, Role.FOLLOWER))
+
+
+def test_a_member_that_is_cut_off_sends_away_the_calls_that_need_a_leader(hiding):
+    sent = [waiting(hiding, each) for each in (GUARDED, RangeRequest(HELD))]
+    local = waiting(hiding, RangeRequest(HELD, serializable=True))
+    lose_leader(hiding)
+    pass_time(hiding, 3 * hiding.options.election_timeout_seconds + POLL_SECONDS)
+    sent.append(hiding.request_and_turn(GUARDED))
+    errors = [hiding.error(each) for each in sent]
+    assert {(each.number, each.retry) for each in errors} == {(NoLeader.number, RetryClass.SAFE)}
+    assert not hiding.has_answer(local)
+    assert hiding.applier.state.current_revision == CREATED + 1
+
+
+def test_an_ordinary_election_fails_no_waiting_call(hiding):
+    request_id = waiting(hiding, GUARDED)
+    for term in (TERM + 1, TERM + 2):
+        lose_leader(hiding)
+        pass_time(hiding, 2.5 * hiding.options.election_timeout_seconds)
+        hiding.follow(term)
+    hiding.do(LeaseRevokeRequest(MINUTE), BOB)
+    pass_time(hiding, POLL_SECONDS)
+    assert hiding.answer(request_id).succeeded is False
 
 
 def test_rejected_writes_are_no_sign_that_writes_fail(hiding):
@@ -334,6 +375,19 @@ def test_every_key_of_a_large_lease_is_hidden_however_few_are_listed(stage, list
         assert keys.first_among(transaction, [Revealed(b"a", b"n")]) is None
 
 
+def test_a_range_over_unlisted_keys_names_each_lease_that_it_waits_for(stage):
+    recovered(stage, LeaseGrantRequest(30, 4), PutRequest(b"n/2", b"", 4))
+    keys, named = HiddenKeys(listed_max=0), []
+    for _ in range(3):
+        with stage.backend.read() as transaction:
+            while keys.is_searching:
+                keys.advance(transaction)
+            hidden = keys.first_among(transaction, [Revealed(**QUEUE)])
+        named.append(hidden and hidden.lease)
+        store(stage, LeaseRevokeRequest(named[-1] or NEW))
+    assert named == [MINUTE, 4, None]
+
+
 def test_a_range_over_many_keys_that_have_just_ended_is_served(stage):
     names = [b"p%04d" % each for each in range(STEP_RECORDS + 1)]
     recovered(stage, *(PutRequest(each, b"", MINUTE) for each in names)).settle()
@@ -381,6 +435,16 @@ def test_a_new_contender_queues_behind_the_hidden_key():
     stage.finish()
     assert not stage.has_ended(peer, stream)
     assert [e.request.key for e in stage.to_watch if isinstance(e, WatchForward)] == [HELD]
+
+
+def test_a_json_write_does_not_stay_at_a_member_that_is_cut_off():
+    stage = recovered(EtcdStage())
+    put = {"key": base64.b64encode(HELD).decode(), "prev_kv": True}
+    number = stage.post("/v3/kv/put", json.dumps(put))
+    pass_time(stage, 1)
+    lose_leader(stage)
+    pass_time(stage, 3 * stage.options.election_timeout_seconds + POLL_SECONDS)
+    assert json.loads(stage.body_of(number))["message"] == NoLeader.text
 
 
 def test_a_json_call_waits_and_then_gets_the_whole_reason():
