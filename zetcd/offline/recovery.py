@@ -8,6 +8,7 @@ from typing import Final, NamedTuple
 from zetcd.common.revisions import DEFAULT_BUMP, Recovery, clock_floor
 from zetcd.common.scalars import Revision, Term
 from zetcd.core.apply.recovery import end_leases
+from zetcd.core.lease.lessor import HIDING_TTL_SECONDS_MAX
 from zetcd.core.mvcc.backend import Backend, ReadTransaction, Table
 from zetcd.core.mvcc.compaction import bump_revision
 from zetcd.core.mvcc.state import load_state, save_state
@@ -61,8 +62,8 @@ class Outcome(NamedTuple):
             )
         if can_repeat:
             notes.append(
-                "for a planned move, which loses no write, restore every member with --bump-revision 0 instead. "
-                "That keeps revisions, history and leases"
+                "for a drill, or a planned move that loses no write, restore every member with --bump-revision 0 "
+                "instead. That keeps revisions, history and leases, and no read waits"
             )
         if is_ahead:
             notes.append(
@@ -77,8 +78,9 @@ def _lease_note(keys: int) -> str:
     if not keys:
         return ended
     return (
-        f"{ended}, so {keys} leased key{'s' * (keys > 1)} will expire. To keep a key, write it again within its TTL, "
-        "with a new lease or none"
+        f"{ended}, so {keys} leased key{'s' * (keys > 1)} will expire. Until then, reads of those with a TTL "
+        f"of up to {HIDING_TTL_SECONDS_MAX} s wait. To keep a key, write it again within its TTL, with a new "
+        "lease or none"
     )
 
 

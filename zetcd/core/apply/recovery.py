@@ -83,7 +83,7 @@ def with_promotion_bump(
 
 
 def end_leases(transaction: WriteTransaction) -> int:
-    """Make every lease expire after one more TTL, and return how many keys will expire with them.
+    """Make every lease unrenewable, and return how many keys will expire with them.
 
     The TTL starts anew, because the holder may have renewed it after the copy was made. No log entry has this effect,
     so the store must reach the other members as a checkpoint.
