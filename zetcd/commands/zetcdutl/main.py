@@ -275,7 +275,9 @@ def import_command(
     if is_dir(directory):
         _print_note(
             f"etcd's files in {directory} are stale as soon as zetcd accepts a write, and etcd would serve them "
-            "without a warning. To return to etcd with all writes, run zetcdutl export and restore that file with etcd"
+            "without a warning. To return to etcd with all writes, run zetcdutl export. Restore that file with etcd "
+            "and a new --initial-cluster-token. If you return to the stale files instead, restart Patroni, which shuns "
+            "a cluster whose Raft term falls"
         )
 
 

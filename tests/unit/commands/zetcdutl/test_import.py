@@ -61,6 +61,7 @@ def test_the_advice_recovers_every_write(capsys) -> None:
     out, err = capsys.readouterr()
     assert f"revision {1 + KILLED_WRITES}\n" in out
     assert err.count("Note:") - err.count("chown") == 2 * err.count("are stale") == 2
+    assert mentions(err, "--initial-cluster-token", "Patroni")
 
 
 @pytest.mark.usefixtures("etcd")
@@ -260,6 +261,7 @@ def test_a_file_that_zetcd_saved_is_a_recovery(etcd, source, flags, is_recovery,
     assert run(["import", source, "--data-dir", "new", *flags]) == 0
     said = capsys.readouterr().err
     assert ("the revision rises" in said, "cannot be renewed" in said) == (is_recovery,) * 2
+    assert all(x in said for x in ("60 s wait", "drill", "--bump-revision 0")) == is_recovery
 
 
 @pytest.mark.parametrize(
