@@ -14,8 +14,8 @@ from pathlib import Path
 import click
 
 from bench.peers.build import build_program
-from tests.applications.cell import INTERRUPTED, KINDS, Cell
-from tests.applications.events import EVENTS
+from tests.applications.cell import INTERRUPTED, KINDS, Cell, CellWithRestart
+from tests.applications.events import EVENTS, Rollback
 from tests.applications.locks import FATES, Lock
 from tests.applications.patroni import Patroni
 from tests.applications.store import Store
@@ -24,10 +24,11 @@ from tests.integration.etcd_api.patroni import NEEDS_PATRONI
 from tests.rig import systems
 from zetcd.runtime.lmdb.memory_directory import remove_orphans
 
-#: The cells of a run follow each other under the same applications. Each event has a short and a long outage.
+#: The cells of a run follow each other under the same applications. Most events have both lengths of outage.
 RUNS = (
     "import/short,old-token/long,promotion/older,promotion/short,new-token/long",
-    "import/long,forced-cluster/short,archive-point/long,move/short",
+    "import/long,rollback/long",
+    "forced-cluster/short,archive-point/long,move/short,export/short",
     "promotion/long,old-token/older,archive-latest/long,old-token/short,archive-point/short",
     "archive-latest/short,move/long,new-token/short,forced-cluster/long",
 )
@@ -51,7 +52,9 @@ def _run_cells(names, system, directory, cells):
         store.found(systems.etcd("--log-level=warn") if events[0].begins_on_etcd else system)
         applications = [stack.enter_context(each) for each in _applications(directory, store)]
         planned = [
-            Cell(event, applications, partial(_say, name), name.partition("/")[2])
+            (CellWithRestart if isinstance(event, Rollback) else Cell)(
+                event, applications, partial(_say, name), name.partition("/")[2]
+            )
             for name, event in zip(names, events, strict=True)
         ]
         for name, cell, following in zip_longest(names, planned, planned[1:]):
@@ -113,6 +116,10 @@ def _parse_runs(_context, _parameter, runs):
                 )
             if at and EVENTS[event].begins_on_etcd:
                 raise click.BadParameter(f"{name} must be the first cell of its run")
+            if EVENTS[event].ends_on_etcd and name != names[-1]:
+                raise click.BadParameter(f"{name} must be the last cell of its run")
+            if EVENTS[event] is Rollback and not (at == 1 and names[0].startswith("import/")):
+                raise click.BadParameter(f"{name} must directly follow an import")
             if kind == "older" and not (at and EVENTS[event].has_lasting_copy):
                 raise click.BadParameter(
                     f"{name} needs a cell before it, and a snapshot or a standby"
@@ -136,7 +143,8 @@ def main(runs, release, jobs, keep):
     if NEEDS_PATRONI.args[0]:
         click.echo(NEEDS_PATRONI.kwargs["reason"])
         raise SystemExit(_COULD_NOT_RUN)
-    build_program("application")
+    for program in ("application", "etcd", "etcdutl"):
+        build_program(program)
     system = systems.TREE if release == "tree" else systems.release(release)
     for each in (signal.SIGINT, signal.SIGTERM):
         signal.signal(each, lambda *_: INTERRUPTED.set())

@@ -31,6 +31,10 @@ class Application:
         """Start the programs, and leave their ending to ``stack``."""
         raise NotImplementedError
 
+    def stop(self):
+        """Stop the programs that use the store, and return a function that starts them again, if there is one."""
+        self._stack.close()
+
     def works(self, client, since):
         """Return whether all of it works, and has done some work after ``since``."""
         raise NotImplementedError

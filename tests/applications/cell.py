@@ -180,6 +180,31 @@ class Cell:
         assert not idle, f"these do not work: {[each.name for each in idle]}"
 
 
+class CellWithRestart(Cell):
+    """Stops the applications during the outage, because the store's revisions, terms and locks go back in time.
+
+    Only Patroni has data of its own that must survive that, so the others stay stopped.
+    """
+
+    def _recover(self):
+        store, event = self._store, self.event
+        self.failed = time.monotonic()
+        event.fail()
+        restarts = {each: restart for each in self._applications if (restart := each.stop())}
+        self._applications = list(restarts)
+        event.recover()
+        self.started = time.monotonic()
+        event.start()
+        wait_until(store.node.is_serving, "the store serves")
+        self.served = time.monotonic()
+        self._say("the store serves")
+        with store.client(30) as client:
+            self._old_leases = _sessions(client, client.leases().leases)
+            wait_until(lambda: not _sessions(client, self._old_leases), "they expire", pause=_pause)
+        for restart in restarts.values():
+            restart()
+
+
 def _state(client, revision):
     """Return what a planned move keeps. The apiserver compacts only what is minutes old."""
     everything = {"key": b"\0", "range_end": b"\0"}

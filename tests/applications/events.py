@@ -2,7 +2,7 @@
 
 import signal
 
-from tests.rig.systems import TREE
+from tests.rig.systems import TREE, etcd
 from tests.waiting import PATIENCE_SECONDS, wait_until
 
 
@@ -11,7 +11,7 @@ class Event:
     is_move = False
     #: Whether the cluster id stays, or None if the cell does not depend on that.
     keeps_id = None
-    begins_on_etcd = False
+    begins_on_etcd = ends_on_etcd = False
     #: Whether the copy can wait through another event.
     has_lasting_copy = False
 
@@ -82,9 +82,41 @@ class Import(Event):
 
     def recover(self):
         store = self.store
-        source, store.node.system = store.move_data_aside(), store.system
+        store.etcd_directory, store.node.system = store.move_data_aside(), store.system
         store.configure(store.node)
-        store.run("zetcdutl", "import", source, *store.founder_flags(store.node))
+        store.run("zetcdutl", "import", store.etcd_directory, *store.founder_flags(store.node))
+
+
+class WayBack(Event):
+    ends_on_etcd = True
+
+    def fail(self):
+        self.store.node.stop()
+
+    def start(self):
+        self.store.node.system = etcd("--log-level=warn")
+        self.store.configure(self.store.node)
+        super().start()
+
+
+class Export(WayBack):
+    """etcd restores zetcd's data. Its terms start again, so it needs a new cluster id."""
+
+    is_move, keeps_id = True, False
+
+    def recover(self):
+        store = self.store
+        file, store.token = store.directory / store.new_name("export"), store.new_name("back")
+        store.run("zetcdutl", "export", file, "--data-dir", store.move_data_aside())
+        store.run("etcdutl", "snapshot", "restore", file, *store.founder_flags(store.node))
+
+
+class Rollback(WayBack):
+    """etcd starts on the directory that was imported, with the same cluster id and its old term."""
+
+    def recover(self):
+        self.store.move_data_aside()
+        self.store.etcd_directory.rename(self.store.node.data_dir)
 
 
 class ArchivePoint(Event):
@@ -200,4 +232,6 @@ EVENTS = {
     "promotion": ForcedPromotion,
     "import": Import,
     "move": PlannedMove,
+    "export": Export,
+    "rollback": Rollback,
 }

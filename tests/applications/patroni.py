@@ -6,6 +6,7 @@ import shutil
 import signal
 import subprocess
 import sys
+import time
 import urllib.request
 from pathlib import Path
 
@@ -41,6 +42,7 @@ class Patroni(Led):
         super().__init__("patroni-failsafe" if is_failsafe else "patroni", directory, balancer)
         timings = _TIMINGS | {"failsafe_mode": is_failsafe}
         self._settings = {who: settings(timings, str(self.home / who)) for who in _NAMES}
+        self._agents = {}
 
     def start(self, stack):
         # The user nobody may be unable to read the checkout.
@@ -56,13 +58,32 @@ class Patroni(Led):
             own["postgresql"]["basebackup"] = ["no-sync", {"checkpoint": "fast"}]
             own["postgresql"]["parameters"] |= {"fsync": "off", "shared_buffers": "8MB"}
             (home / "patroni.yml").write_text(json.dumps(own))
-            variables = {"HOME": str(home), "PYTHONPATH": str(package), "PATH": "/usr/bin:/bin"}
-            command = [*AS_NOBODY, _PYTHON, "-m", "patroni", "patroni.yml"]
-            stack.enter_context(
-                MemberProcess(command, home / "log", environment=variables, directory=home)
-            )
+            self._start_agent(who, stack)
             writer = [_PYTHON, "-I", Path(__file__).with_name("rows.py"), who, self._port(who)]
             stack.enter_context(MemberProcess(writer, self.journal.path))
+
+    def _start_agent(self, who, stack):
+        home, package = self.home / who, self.home / "package"
+        variables = {"HOME": str(home), "PYTHONPATH": str(package), "PATH": "/usr/bin:/bin"}
+        command = [*AS_NOBODY, _PYTHON, "-m", "patroni", "patroni.yml"]
+        self._agents[who] = stack.enter_context(
+            MemberProcess(command, home / "log", environment=variables, directory=home)
+        )
+
+    def stop(self):
+        primary = self.latest().who
+        for agent in self._agents.values():
+            agent.terminate()
+        for agent in self._agents.values():
+            agent.wait(PATIENCE_SECONDS)
+
+        def start_again():
+            since = time.monotonic()
+            self._start_agent(primary, self._stack)
+            wait_until(lambda: self.latest(since), "the primary takes rows")
+            self._start_agent(_other(primary), self._stack)
+
+        return start_again
 
     def _end_servers(self):
         """Patroni detaches PostgreSQL, whose processes work in their data directory."""

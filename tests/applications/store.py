@@ -6,6 +6,7 @@ import os
 import subprocess
 import sys
 
+from bench.peers.build import build_program
 from bench.systems.member import MemberProcess
 from tests.applications.balancer import Balancer
 from tests.ports import free_ports
@@ -30,6 +31,8 @@ class Store(contextlib.ExitStack):
         self.balancer = self.enter_context(contextlib.closing(Balancer()))
         self._numbers = itertools.count()
         self.node, self.token = None, "production"
+        #: The directory that an import has left behind.
+        self.etcd_directory = None
 
     def found(self, system):
         """Start the first member. Each start is an election, so its term is above that of a new cluster."""
@@ -72,7 +75,7 @@ class Store(contextlib.ExitStack):
         return Client(self.node.client_url, timeout=seconds)
 
     def program(self, name):
-        return [sys.executable, "-m", _MODULES[name]]
+        return [sys.executable, "-m", _MODULES[name]] if name in _MODULES else [build_program(name)]
 
     def attempt(self, name, *arguments):
         """Run a command, note it in the file ``commands``, and return whether it succeeded."""
