@@ -121,7 +121,7 @@ class AsyncLeaseSession:
         await asyncio.wait(tasks)
 
     async def _renew(self) -> None:
-        pause = self._clock.first_pause(self.ttl)
+        pause = self._clock.next_pause(self.ttl)
         patience = max(self.ttl * RENEW_SHARE, 0.1)
         while not self._clock.is_lost:
             await asyncio.sleep(pause)

@@ -21,8 +21,8 @@ class Background:
         self._on_end = on_end
         self.owner = OwnerProcess()
         self.is_stopped = False
-        #: For work that the loop and its owner must not do at the same time.
-        self.mutex = threading.Lock()
+        #: For work that the loop and its owner must not do at the same time. It is reentrant for signal handlers.
+        self.mutex = threading.RLock()
         # Import logging before starting the thread. If the process forked while the thread was importing it, the child
         # would inherit a held import lock.
         logger()

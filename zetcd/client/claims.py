@@ -73,8 +73,8 @@ class LeaseClock:
         """How long the lease remains valid without another renewal."""
         return 0.0 if self.is_lost else self._expiry - time.monotonic()
 
-    def first_pause(self, ttl: int) -> float:
-        """Return the pause before the first renewal. The grant has used some of the TTL, and much on a slow disk."""
+    def next_pause(self, ttl: int) -> float:
+        """Return the pause before a renewal. The calls since the grant or the last one take long on a slow disk."""
         return max(0.0, self.seconds_left - ttl * (1 - RENEW_SHARE))
 
     def renewed(self, expiry: float) -> None:

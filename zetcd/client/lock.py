@@ -159,7 +159,7 @@ class LeaseSession:
         timeout = max(self.ttl * RENEW_SHARE, 0.1)
         # Reuse the token, because another login can take longer than the lease lasts.
         with contextlib.closing(_SecondClient(self._client, timeout, reuses_token=True)) as second:
-            pause = self._clock.first_pause(self.ttl)
+            pause = self._clock.next_pause(self.ttl)
             try:
                 while not self._clock.is_lost and not wait_in_process(self._closing, pause):
                     pause = self._renew_once(second)

@@ -3,6 +3,7 @@
 Invariants
     - Calls to ``on_lost`` and ``on_restored`` alternate, starting with ``on_lost``.
     - The value is only written under the mutex, so that a restoration cannot overwrite a newer one.
+    - A renewal does not wait for an update, because a write can take longer than the lease lasts.
 """
 
 # Made from async_registration.py by tools/synchronous.py: change that file.
@@ -91,7 +92,7 @@ class Registration:
                 with contextlib.suppress(LeaseNotFound):
                     self._write(timeout)
             except ZetcdError as error:
-                if error.retry is RetryClass.NEVER:
+                if error.retry is RetryClass.NEVER and self._value is value:
                     self._value, self._is_unwritten = before
                 raise
 
@@ -149,7 +150,10 @@ class Registration:
         self._clock = LeaseClock(begun + self._ttl)
 
     def _write(self, timeout: float | None) -> None:
-        self._client.put(self.key, self._value, lease=self.lease_id, timeout=timeout)
+        written = None
+        while written is not self._value:  # A signal handler can set another value meanwhile.
+            written = self._value
+            self._client.put(self.key, written, lease=self.lease_id, timeout=timeout)
         self._is_unwritten = False
 
     def _should_run(self) -> bool:
@@ -172,7 +176,7 @@ class Registration:
         self._report("lost", self._on_lost)
 
     def _renew_until_lost(self) -> None:
-        pause = self._clock.first_pause(self._ttl)
+        pause = self._clock.next_pause(self._ttl)
         while self.is_registered:
             self._background.pause(pause)
             if not self._should_run():
@@ -180,7 +184,7 @@ class Registration:
             try:
                 self._renew()
                 self._failures.reset()
-                pause = self._ttl * RENEW_SHARE
+                pause = self._clock.next_pause(self._ttl)
             except LeaseNotFound:
                 self._clock.mark_gone()
             except Exception as error:  # noqa: BLE001 - any cause may pass before the lease expires
@@ -192,7 +196,7 @@ class Registration:
         timeout = min(self._ttl * RENEW_SHARE, client.options.timeout)
         renewal = client.keep_alive_once(self.lease_id, timeout=timeout)
         self._clock.renewed(begun + renewal.ttl)
-        if self._is_unwritten:
+        if self._is_unwritten and not self._background.mutex.locked():
             with self._background.mutex:
                 self._write(timeout)
         self._check_key(client, timeout)

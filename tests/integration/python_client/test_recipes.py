@@ -11,11 +11,30 @@ import pytest
 from bench.peers.build import BuildUnavailable
 from tests.differential.servers import started_etcd
 from tests.integration.cluster import PATIENCE_SECONDS, wait_until
+from tests.integration.python_client.programs import running
 from zetcd.client import AsyncClient, Client, delete, put
 from zetcd.client.cache import PAGE_KEYS
+from zetcd.commands.zetcdctl.main import run
 from zetcd.errors import Canceled, NotConnected, UnknownOutcome, ZetcdError
 
 pytestmark = [pytest.mark.integration, pytest.mark.timeout(900)]
+
+#: The signal arrives when the first update is about to send its value.
+DRAINING = """
+import signal, sys
+from zetcd.client import Client
+
+def interrupt(frame, event, _):
+    if event == "call" and frame.f_code is Client.put.__code__:
+        sys.setprofile(None)
+        signal.raise_signal(signal.SIGTERM)
+
+with Client(sys.argv[1], timeout=60) as client, client.register("me") as registration:
+    signal.signal(signal.SIGTERM, lambda *_: registration.update("draining"))
+    sys.setprofile(interrupt)
+    registration.update("busy")
+    print(client.get_value("me").decode())
+"""
 
 
 @pytest.fixture(scope="module", params=["tcp", "http", "etcd"])
@@ -166,6 +185,22 @@ def test_a_value_that_was_set_during_an_outage_is_written_afterward(zetcd_cluste
 
     (member,) = zetcd_cluster.members
     assert asyncio.run(main()) == b"draining"
+
+
+def test_an_update_that_takes_longer_than_the_ttl_keeps_the_lease(zetcd_cluster):
+    limit = ["limit", "set", "prefix", "slow/", "--write-rate", "1KiB"]
+    assert run([*limit, "--endpoints", zetcd_cluster.endpoints]) == 0
+    with zetcd_cluster.client() as client, client.register("slow/me", ttl=5) as registration:
+        lease = registration.lease_id
+        client.put("slow/overdraft", bytes(10 << 10))
+        registration.update("draining")
+        (found,) = client.get("slow/me").kvs
+        assert (found.value, found.lease) == (b"draining", lease)
+
+
+def test_a_signal_handler_can_update_during_an_update(shared):
+    with running("-c", DRAINING, shared.endpoints) as program:
+        assert program.communicate(timeout=PATIENCE_SECONDS)[0] == "draining\n"
 
 
 def test_each_update_is_applied_once(client):

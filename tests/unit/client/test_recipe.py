@@ -261,6 +261,6 @@ def test_a_waiter_tests_a_silent_member_with_a_read_and_keeps_waiting_if_that_fa
 
 @pytest.mark.parametrize(("seconds_left", "pause"), [(300, 100), (250, 50), (150, 0)])
 def test_a_slow_grant_brings_the_first_renewal_forward(seconds_left, pause):
-    assert LeaseClock(time.monotonic() + seconds_left).first_pause(300) == pytest.approx(
+    assert LeaseClock(time.monotonic() + seconds_left).next_pause(300) == pytest.approx(
         pause, abs=20
     )
