@@ -209,6 +209,16 @@ def test_a_write_can_be_handed_over_at_any_moment(names, monkeypatch, capfd, fla
     assert (names["client"].get(key).kvs[0].version, handovers > 0) == (len(waits), True)
 
 
+def test_a_write_with_an_empty_field_can_be_handed_over_half_sent(names, monkeypatch, capfd):
+    monkeypatch.setattr(quick_path, "GRPC_SECONDS", PATIENCE_SECONDS)
+    monkeypatch.setattr(quick_path, "TIMEOUT_SECONDS", 0)
+    key = "k" * 100_000
+    flags = ["--endpoints", names["http"], "--command-timeout", f"{PATIENCE_SECONDS:.0f}s"]
+    for arguments in (["put", key, "", *flags], ["del", key, *flags]):
+        assert run(arguments, 0, quick_path.run_quickly(arguments, {})) == 0
+    assert capfd.readouterr() == ("OK\n1\n", "")
+
+
 def test_an_alarm_fails_the_health_check(paths, names):
     quick, regular = paths
     client, line = names["client"], "zetcdctl --endpoints {http} endpoint health"

@@ -262,7 +262,8 @@ def _varint(number: int) -> bytes:
 
 
 def _field(number: int, content: bytes) -> bytes:
-    return bytes([number << 3 | 2]) + _varint(len(content)) + content
+    """Encode a field exactly like the regular client, which may have to send the rest of the message."""
+    return bytes([number << 3 | 2]) + _varint(len(content)) + content if content else b""
 
 
 def _fields(message: bytes) -> dict[int, bytes]:
