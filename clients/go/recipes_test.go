@@ -229,6 +229,38 @@ func TestARegistrationWritesAFailedUpdateLater(t *testing.T) {
 	}
 }
 
+func TestARegistrationForgetsOverlappingUpdatesThatAreRefused(t *testing.T) {
+	t.Parallel()
+	refusals := make(chan func(), 2)
+	c := startClient(t, Config{}, startGateway(t, func(p *peer, h frameHeader, m Message) {
+		switch m := m.(type) {
+		case *LeaseGrantRequest:
+			p.send(frameRes, h.requestID, &LeaseGrantResponse{Header: testHeader, ID: 11, TTL: 600})
+		case *PutRequest:
+			if string(m.Value) == "refused" {
+				refusals <- func() { p.refuse(h.requestID, ErrPermissionDenied) }
+				return
+			}
+			p.send(frameRes, h.requestID, &PutResponse{Header: testHeader})
+		}
+	}))
+	r, failures := must(c.Register(t.Context(), "a", "ready", RegisterOptions{})), make(chan error)
+	var held []func()
+	for range 2 {
+		go func() { failures <- r.Update(t.Context(), "refused") }()
+		held = append(held, <-refusals)
+	}
+	for _, refuse := range held {
+		refuse()
+		if err := <-failures; !errors.Is(err, ErrPermissionDenied) {
+			t.Errorf("Update says %v", err)
+		}
+	}
+	if got := *r.value(); got != "ready" {
+		t.Errorf("a lost key would come back as %q", got)
+	}
+}
+
 func TestLeadWarnsOnceWhenItKeepsFailing(t *testing.T) {
 	t.Parallel()
 	var log logged

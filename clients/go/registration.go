@@ -3,6 +3,7 @@ package zetcd
 import (
 	"context"
 	"errors"
+	"slices"
 	"sync"
 	"sync/atomic"
 	"time"
@@ -24,8 +25,8 @@ type RegisterOptions struct {
 type Registration struct {
 	client *Client
 	key    string
-	// value is what the program has set last. written is the same pointer once the cluster is known to have it.
-	value, written atomic.Pointer[string]
+	// written is the same pointer as value() once the cluster is known to have that.
+	written atomic.Pointer[string]
 	// options.TTL is the granted TTL once there is a lease. Only the goroutine that renews uses it.
 	options  RegisterOptions
 	life     context.Context
@@ -35,6 +36,8 @@ type Registration struct {
 
 	mu     sync.Mutex
 	expiry time.Time // TTL after the newest successful renewal was sent; zero = lost
+	// values holds the last value that was not refused, and then those of the later updates that are still running.
+	values []*string
 }
 
 // Register writes a key that exists for as long as this process runs. It overwrites an existing key, so give each
@@ -47,8 +50,7 @@ func (c *Client) Register(ctx context.Context, key, value string, options Regist
 	if err := checkDuration("RegisterOptions.TTL", options.TTL, time.Second); err != nil {
 		return nil, err
 	}
-	r := &Registration{client: c, key: key, options: options}
-	r.value.Store(&value)
+	r := &Registration{client: c, key: key, options: options, values: []*string{&value}}
 	if err := r.register(ctx); err != nil {
 		if id := r.LeaseID(); id != 0 {
 			brief, cancel := context.WithTimeout(context.WithoutCancel(ctx), abandonTime)
@@ -68,15 +70,30 @@ func (r *Registration) Update(ctx context.Context, value string) error {
 	if r.life.Err() != nil {
 		return failure(ErrClosed, codeUnavailable, RetrySafe)
 	}
-	before := r.value.Swap(&value)
+	r.mu.Lock()
+	r.values = append(r.values, &value)
+	r.mu.Unlock()
 	err := r.write(ctx)
 	if errors.Is(err, ErrLeaseNotFound) {
-		return nil // The next renewal notices the loss.
+		err = nil // The next renewal notices the loss.
 	}
-	if err != nil && !canPass(err) {
-		r.value.CompareAndSwap(&value, before)
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	switch at := slices.Index(r.values, &value); {
+	case at < 0: // A later update has replaced it.
+	case err != nil && !canPass(err):
+		r.values = slices.Delete(r.values, at, at+1)
+	default:
+		r.values = slices.Delete(r.values, 0, at)
 	}
 	return err
+}
+
+// value returns what the program has set last.
+func (r *Registration) value() *string {
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	return r.values[len(r.values)-1]
 }
 
 // LeaseID returns the current lease, which may change when a lost registration is restored.
@@ -142,12 +159,12 @@ func (r *Registration) register(ctx context.Context) error {
 // write puts the value. If that has changed meanwhile, it puts it again, because it may have overtaken the newer write.
 func (r *Registration) write(ctx context.Context) error {
 	for {
-		value := r.value.Load()
+		value := r.value()
 		if _, err := r.client.Put(ctx, r.key, *value, WithLease(r.LeaseID())); err != nil {
 			r.written.Store(nil)
 			return err
 		}
-		if r.written.Store(value); r.value.Load() == value {
+		if r.written.Store(value); r.value() == value {
 			return nil
 		}
 	}
@@ -191,7 +208,7 @@ func (r *Registration) renew() error {
 		return err
 	}
 	r.setExpiry(begun.Add(time.Duration(renewed.TTL) * time.Second))
-	if err := r.checkKey(ctx); err != nil || r.written.Load() == r.value.Load() {
+	if err := r.checkKey(ctx); err != nil || r.written.Load() == r.value() {
 		return err
 	}
 	return r.write(ctx)

@@ -36,8 +36,10 @@ export class Registration {
   /** Aborted when the registration or the client is closed. */
   readonly #life: AbortSignal;
   #lease: Lease;
-  /** What the program has set last. `#written` is the same object once the cluster is known to have it. */
-  #value: Buffer;
+  /** The last value that was not refused, and those of the later updates that are still running. */
+  #kept: Buffer;
+  #pending: Buffer[] = [];
+  /** The same object as `#value` once the cluster is known to have that. */
   #written: Buffer | undefined;
   #hasKey = true;
   #maintaining: Promise<void> | undefined;
@@ -46,7 +48,7 @@ export class Registration {
   private constructor(context: Context, key: Buffer, value: Buffer, lease: Lease) {
     this.#context = context;
     this.key = key;
-    this.#value = value;
+    this.#kept = value;
     this.#lease = lease;
     this.#life = AbortSignal.any([this.#stop.signal, context.closed]);
   }
@@ -85,16 +87,25 @@ export class Registration {
   async update(value: Bytes, options: CallOptions = {}): Promise<void> {
     only("update", options, CALL_OPTIONS);
     if (this.#life.aborted) throw new ZetcdError("ClientClosed", "the registration is closed", { code: 1 });
-    const [before, given] = [this.#value, bytesOf(value)];
-    this.#value = given;
+    const given = bytesOf(value);
+    this.#pending.push(given);
     try {
       await this.#write(options);
     } catch (error) {
       // The next renewal notices the loss.
       if (hasReason(error, "LeaseNotFound")) return;
-      if (error instanceof ZetcdError && !canPass(error) && this.#value === given) this.#value = before;
+      if (error instanceof ZetcdError && !canPass(error)) {
+        this.#pending = this.#pending.filter((each) => each !== given);
+      }
       throw error;
+    } finally {
+      this.#kept = this.#pending.splice(0, this.#pending.indexOf(given) + 1).at(-1) ?? this.#kept;
     }
+  }
+
+  /** What the program has set last. */
+  get #value(): Buffer {
+    return this.#pending.at(-1) ?? this.#kept;
   }
 
   /** Deletes the key, or lets it expire if the client is closed or the cluster does not answer within its timeout. */

@@ -116,6 +116,25 @@ describe("a recipe that keeps failing", { concurrency: true }, () => {
     assert.deepEqual([values.at(-1), errors], ["draining", [ERRORS[NO_SPACE][3]]]);
   });
 
+  it("forgets a registration's overlapping updates that are refused", async (context) => {
+    const events = new EventEmitter();
+    const [client] = await logging(context, "", (request, gateway) => {
+      const { kind, value } = request.message;
+      if (kind === "LeaseGrantRequest") gateway.reply(request, "LeaseGrantResponse", { header, id: 11, ttl: 3 });
+      if (kind === "LeaseKeepAliveRequest") {
+        gateway.reply(request, "LeaseKeepAliveResponse", { header, id: 11, ttl: 3 });
+      }
+      if (kind === "RangeRequest") gateway.reply(request, "RangeResponse", { header, kvs: [] });
+      if (kind !== "PutRequest") return;
+      if (String(value) === "ready") gateway.reply(request, "PutResponse", { header });
+      else gateway.refuse(request, DENIED);
+      events.emit("put", String(value));
+    });
+    const registration = await client.register("a", "ready");
+    await Promise.all(["one", "two"].map((each) => assert.rejects(registration.update(each))));
+    assert.deepEqual(await once(events, "put"), ["ready"]);
+  });
+
   it("lets a new cache wait for hidden keys beyond the timeout", async (context) => {
     let until: number | undefined;
     const hiding: Answer = (request, gateway) => {
