@@ -9,6 +9,7 @@ import (
 	"regexp"
 	"strconv"
 	"strings"
+	"unicode/utf8"
 
 	"zetcd/curve"
 )
@@ -16,7 +17,7 @@ import (
 // nativePortOffset is how far a member's native port lies above that of its etcd API, which client.env lists.
 const nativePortOffset = 3
 
-var endpointsLine = regexp.MustCompile(`(?m)^(?:export )?ETCDCTL_ENDPOINTS=["']?([^"'\r\n]+)`)
+var endpointsLine = regexp.MustCompile(`(?m)^[ \t]*(?:export[ \t]+)?ETCDCTL_ENDPOINTS=["']?([^"'\r\n]*)`)
 
 // FromDirectory creates a client from the directory that "zetcd grant" has written, with its endpoints, keys and login.
 //
@@ -61,12 +62,15 @@ func grantedEndpoints(file string) ([]string, error) {
 	if err != nil {
 		return nil, err
 	}
-	line := endpointsLine.FindStringSubmatch(text)
-	if line == nil {
+	var urls string
+	for _, line := range endpointsLine.FindAllStringSubmatch(text, -1) {
+		urls = line[1] // As in a shell, the last one counts.
+	}
+	if urls == "" {
 		return nil, fmt.Errorf("%s does not set ETCDCTL_ENDPOINTS", file)
 	}
 	var found []string
-	for each := range strings.SplitSeq(line[1], ",") {
+	for each := range strings.SplitSeq(urls, ",") {
 		address, err := url.Parse(strings.TrimSpace(each))
 		if err != nil || address.Scheme != "https" || !isHostPort(address.Host) {
 			return nil, fmt.Errorf("%s: the endpoint %q is not https://host:port", file, each)
@@ -84,6 +88,9 @@ func readText(file string) (string, error) {
 		return "", err
 	}
 	text := strings.TrimPrefix(string(content), "\ufeff")
+	if !utf8.ValidString(text) {
+		return "", fmt.Errorf("%s is not UTF-8 text; save the file as UTF-8", file)
+	}
 	if strings.TrimSpace(text) == "" {
 		return "", fmt.Errorf("%s is empty", file)
 	}

@@ -42,6 +42,14 @@ func TestADirectoryGivesTheSameClientAfterAnEditorHasSavedIt(t *testing.T) {
 	}
 }
 
+func TestTheLastLineWithEndpointsCounts(t *testing.T) {
+	files := maps.Clone(grantedFiles)
+	files["client.env"] += "  export ETCDCTL_ENDPOINTS=https://new:2379\n# ETCDCTL_ENDPOINTS=https://old:2379\n"
+	if got := must(FromDirectory(writeDirectory(t, files), Config{})).config.Endpoints; !slices.Equal(got, []string{"new:2382"}) {
+		t.Error(got)
+	}
+}
+
 func TestTheConfigReplacesFilesOfTheDirectory(t *testing.T) {
 	files := maps.Clone(grantedFiles)
 	delete(files, "password")
@@ -64,6 +72,7 @@ func TestAFileThatIsMissingOrUnusableIsNamed(t *testing.T) {
 			return err
 		}
 		_ = expectNamed(os.WriteFile(file, []byte("\n"), 0o600))
+		_ = expectNamed(os.WriteFile(file, []byte("\xff\xfea\x00"), 0o600)) // UTF-16
 		if name == "client.env" {
 			_ = expectNamed(os.WriteFile(file, []byte("OTHER=1"), 0o600))
 			_ = expectNamed(os.WriteFile(file, []byte("ETCDCTL_ENDPOINTS=db1"), 0o600))

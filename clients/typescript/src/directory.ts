@@ -42,7 +42,7 @@ function endpointsIn(file: string): string[] {
 function textOf(file: string): string {
   let text: string;
   try {
-    text = new TextDecoder().decode(readFileSync(file));
+    text = new TextDecoder("utf-8", { fatal: true }).decode(readFileSync(file));
   } catch (error) {
     // Node.js omits the path from the errors of a read.
     throw new Error(`cannot read ${file}: ${messageOf(error)}`, { cause: error });

@@ -54,6 +54,8 @@ describe("a directory from zetcd grant", () => {
         writeFileSync(file, text);
         assertNamed();
       }
+      writeFileSync(file, "\ufeffa", "utf16le");
+      assertNamed();
       rmSync(file);
       assertNamed();
       // Not even root can read this.
