@@ -45,8 +45,8 @@ PASSWORD_BYTES_MAX: Final = 72
 LOGIN_SECONDS_MAX: Final = 60.0
 #: Depends only on the request, so it reveals nothing about the user.
 _EMPTY_LOGIN: Final = (
-    "the password is empty; give one. If etcd or a release before 0.14.0 stored an empty password for the user, log "
-    "in at a member with password-length-min = 0, and change it"
+    "the password is empty; give one. If the user's password is empty, log in at a member with "
+    "password-length-min = 0, and change it"
 )
 
 
@@ -135,8 +135,6 @@ class Logins:
     def hash(self, pending: Pending, proceed: Callable[[Pending], None]) -> None:
         """Replace the password of a `UserAddRequest` or `UserChangePasswordRequest` with its hash.
 
-        Under the default minimum, an empty password gets an empty hash, which matches no login in any release.
-
         Args:
             pending: the request. It must already be authorized, because hashing is expensive.
             proceed: continues processing the request. Any error that it raises is returned to the client.
@@ -148,14 +146,10 @@ class Logins:
         request = cast(UserAddRequest | UserChangePasswordRequest, pending.request)
         if len(request.password.encode()) > PASSWORD_BYTES_MAX:
             raise PasswordTooLong
-        is_empty = self._refuses_as_empty(request.password)
-        if is_empty and self._password_length_min == 1:
-            # Setup scripts create root like this, and one that ignored a refusal would leave authentication off.
-            # Unlike with ``no_password``, the user can still get a password later.
-            pending.request = replace(request, password="", password_hash=b"")
-            proceed(pending)
-            return
-        if is_empty or len(request.password) < self._password_length_min:
+        # The default of 1 refuses only the login. Setup scripts give root an empty password, and one that ignored a
+        # refusal would leave authentication off.
+        length = 1 if _is_empty(request.password) else len(request.password)
+        if length < self._password_length_min:
             raise PasswordTooShort(f"at least {self._password_length_min} characters are required")
         stored = b"" if isinstance(request, UserAddRequest) else self._stored_hash(request.name)
         query = PasswordHash(self._next_id(), request.password, pending.deadline, stored)

@@ -151,16 +151,15 @@ def test_passwords_of_a_wrong_length_are_refused() -> None:
 
 
 @pytest.mark.parametrize("empty", ["", "\0"])
-def test_an_empty_password_is_neither_hashed_nor_compared_unless_the_minimum_is_0(
-    empty: str,
-) -> None:
+def test_an_empty_password_is_hashed_but_compared_only_if_the_minimum_is_0(empty: str) -> None:
     strict, lenient = LoginStage(), LoginStage(password_length_min=0)
     went_on: list[Message] = []
-    for stage, hashes in ((strict, 0), (lenient, 1)):
-        request = UserAddRequest("bo", empty, password_hash=HASH)
-        stage.logins.hash(stage.begin(request), lambda pending: went_on.append(pending.request))
-        assert len(stage.logins.take()) == hashes
-    assert went_on == [UserAddRequest("bo")]
+    for stage in (strict, lenient):
+        for request in (UserAddRequest("bo", empty), UserChangePasswordRequest("al", empty)):
+            stage.logins.hash(stage.begin(request), lambda pending: went_on.append(pending.request))
+            (query,) = stage.logins.take()
+            stage.logins.on_password_hashed(PasswordHashed(query.request_id, HASH))
+    assert [each.password_hash for each in went_on] == [HASH] * 4
     for stage, compared in ((strict, b""), (lenient, HASH)):
         stage.authenticate("al", empty)
         assert stage.logins.take()[-1].password_hash == compared
