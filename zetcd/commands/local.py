@@ -19,6 +19,7 @@ from __future__ import annotations
 import contextlib
 import dataclasses
 import os
+import re
 import select
 import shlex
 import shutil
@@ -39,7 +40,10 @@ from zetcd.commands.status import local_configs
 from zetcd.commands.supervise import ACTORS, ActorProgram, supervise
 from zetcd.common.presence import matching
 from zetcd.config import Config
+from zetcd.config.loading import parse_toml, read_text
+from zetcd.config.rules import value_text
 from zetcd.errors import ConfigError, ExitCode, Problem, ZetcdError, require_asserts
+from zetcd.runtime.files.remembered import replace_durably
 from zetcd.runtime.processes.process import (
     die_with_parent,
     process_age_seconds,
@@ -182,9 +186,29 @@ def prepare(options: LocalOptions, directory: Path) -> list[LocalNode]:
             fix,
         )
         raise ConfigError(problems=[problem], source=str(directory))
+    for file in written:
+        _point_at_own_data(file)
     configs = local_configs(directory)
     _check_base_port(configs[0], options, directory)
     return [LocalNode(each, directory / each.name / "config.toml") for each in configs]
+
+
+def _point_at_own_data(file: Path) -> None:
+    """Correct ``data-dir`` in a node's file if the cluster's directory has been copied or moved.
+
+    The path must be absolute, because `zetcd supervise` and `zetcd status` read the file from any directory.
+    """
+    own = file.with_name("data")
+    try:
+        text = read_text(file)
+        line = re.search(rf'(?m)^data-dir = ".*/{re.escape(file.parent.name)}/data"', text)
+        if line and Path(str(parse_toml(line[0])["data-dir"])).resolve() != own.resolve():
+            corrected = f"data-dir = {value_text(str(own))}"
+            replace_durably(file, text.replace(line[0], corrected).encode())
+            click.echo(f"{file}: replaced {line[0]} with {corrected}", err=True)
+    except (OSError, ValueError) as error:
+        mend = "correct the file or its permissions, or use a different --dir"
+        raise ConfigError(problems=[Problem("file", str(file), str(error), mend)]) from error
 
 
 def _check_base_port(config: Config, options: LocalOptions, directory: Path) -> None:

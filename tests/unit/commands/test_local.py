@@ -5,6 +5,7 @@ from __future__ import annotations
 import os
 import pty
 import shlex
+import shutil
 import signal
 import socket
 import subprocess
@@ -56,6 +57,27 @@ def test_files_of_an_earlier_run_are_kept(tmp_path: Path) -> None:
     file.write_text(file.read_text() + "\n[raft]\nnice = 0\n")
     (node,) = prepare(LocalOptions(1, tmp_path, 5000), tmp_path)
     assert node.config.raft.nice == 0
+
+
+@pytest.mark.parametrize("carry", [shutil.copytree, shutil.move])
+def test_a_copied_or_moved_cluster_uses_the_data_below_its_directory(tmp_path, carry) -> None:
+    first, second = tmp_path / "first", tmp_path / ('a "long" \\1 name' * 10)
+    for node in prepare(LocalOptions(2, first, 5000), first):
+        node.file.write_text(f"{node.file.read_text()}# edited\n", newline="\r\n")
+    carry(first, second)
+    for node in prepare(LocalOptions(2, second, 5000), second):
+        assert node.config.wal_dir == f"{second}/{node.config.name}/data/wal"
+        assert load_config(node.file) == node.config
+        assert node.file.read_text().endswith("# edited\n")
+
+
+def test_a_link_to_the_directory_and_a_chosen_data_dir_change_no_file(tmp_path) -> None:
+    nodes = prepare(LocalOptions(2, tmp_path, 5000), tmp_path)
+    nodes[1].file.write_text(nodes[1].file.read_text().replace("node1/data", "fast"))
+    before = [each.file.read_text() for each in nodes]
+    (link := tmp_path / "link").symlink_to(".")
+    prepare(LocalOptions(2, link, 5000), link)
+    assert [each.file.read_text() for each in nodes] == before
 
 
 @pytest.mark.parametrize(
