@@ -20,8 +20,11 @@ from zetcd.config import Config
 from zetcd.config.loading import contains_log, has_member
 from zetcd.config.rules import format_value
 from zetcd.config.urls import is_secure
+from zetcd.core.etcd_snapshot import buckets
+from zetcd.core.etcd_snapshot.bolt import BoltReader
 from zetcd.errors import ConfigError, Problem
-from zetcd.runtime.files.etcd_files import has_etcd_data
+from zetcd.offline.etcd_source import missing_writes
+from zetcd.runtime.files.etcd_files import IMPORTED, from_store, has_etcd_data
 
 _DATA_DIR: Final = "data-dir"
 _AUTH: Final = "client-cert-auth"
@@ -126,8 +129,21 @@ def _missed_member(ignored: Ignored, config: Config) -> str:
     directory = str(ignored.value)
     # An unreadable directory proves nothing.
     with suppress(ConfigError, OSError):
-        # After a migration, a member that gets its data from the cluster has no use for etcd's old files.
-        is_leftover = config.initial_cluster_state == "existing" and has_etcd_data(Path(directory))
-        if has_member(directory) and not is_leftover:
+        if has_member(directory) and not _is_leftover(Path(directory), config):
             return f"the member would start without that data, in {config.data_dir}"
     return ""
+
+
+def _is_leftover(directory: Path, config: Config) -> bool:
+    """Return whether a directory has only files of etcd that the member can do without."""
+    if config.initial_cluster_state == "existing":
+        # After a migration, the member gets its data from the cluster.
+        return has_etcd_data(directory)
+
+    def is_unused(reader: BoltReader) -> bool:
+        is_used = any(next(reader.bucket(each), None) for each in (buckets.KEY, buckets.AUTH_USERS))
+        return not is_used and not missing_writes(reader, directory / "member/wal")
+
+    # Debian's package starts an etcd when it is installed.
+    has_own_log = any(contains_log(str(directory / each / "wal")) for each in ("", IMPORTED))
+    return not has_own_log and bool(from_store(directory, is_unused))

@@ -57,7 +57,7 @@ def block_etcd(data_dir: Path, wal_dir: Path) -> None:
 
 def has_etcd_store(data_dir: Path) -> bool:
     """Return whether ``data_dir`` contains etcd's store, other than the blank one that a refused etcd leaves."""
-    is_blank = _from_store(data_dir, lambda reader: set(reader.names()) <= {buckets.META})
+    is_blank = from_store(data_dir, lambda reader: set(reader.names()) <= {buckets.META})
     return exists(data_dir / _STORE) and not is_blank
 
 
@@ -68,7 +68,7 @@ def has_etcd_data(data_dir: Path) -> bool:
 
 def applied_index(data_dir: Path) -> int | None:
     """Return the last log index that etcd's store has applied, or None if the store is missing or unreadable."""
-    return _from_store(data_dir, consistent_index)
+    return from_store(data_dir, consistent_index)
 
 
 def has_moved_on(data_dir: Path, index: int) -> bool:
@@ -132,7 +132,7 @@ def import_advice(config: Config, *, includes_start: bool = True) -> str:
     after its first startup, and kubeadm lists only the members that existed when this member joined. A store that etcd
     3.4 has restored also lists the members of the former cluster.
     """
-    voters = _from_store(Path(config.data_dir), voters_of) or ()
+    voters = from_store(Path(config.data_dir), voters_of) or ()
     urls = sorted(config.initial_advertise_peer_urls)
     own = next((each for each in voters if sorted(each.peer_urls) == urls), None)
     if own is None and config.initial_cluster_state == "existing":
@@ -165,7 +165,7 @@ def _disagreement(config: Config, voters: tuple[EtcdMember, ...]) -> str:
     )
 
 
-def _from_store[Found](data_dir: Path, query: Callable[[BoltReader], Found]) -> Found | None:
+def from_store[Found](data_dir: Path, query: Callable[[BoltReader], Found]) -> Found | None:
     """Run a query on etcd's store.
 
     If the store is missing or unreadable, return None and leave it to the import to report the error.

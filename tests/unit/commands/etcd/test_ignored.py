@@ -2,15 +2,21 @@
 
 from __future__ import annotations
 
+import os
 import re
+import shutil
+from functools import partial
 from pathlib import Path
 
 import pytest
 from click.testing import CliRunner
 
+from tests.unit.commands.zetcdutl.etcd_directories import unpack
 from zetcd.commands.etcd.command_line import read_command_line
 from zetcd.commands.etcd.running import configure, with_all_sources
 from zetcd.commands.main import main
+from zetcd.core.etcd_snapshot import buckets
+from zetcd.core.etcd_snapshot.bolt import BoltWriter
 from zetcd.errors import ConfigError, ExitCode
 
 OWN = "  cert-file: a.crt\n  key-file: a.key\n"
@@ -115,6 +121,30 @@ def test_an_ignored_directory_is_refused_if_only_it_has_a_member(text, words, na
     for each in ("new", "default.etcd"):
         Path(each, "member").mkdir(parents=True)
     assert not problems(text, words)
+
+
+def test_an_etcd_without_keys_or_users_is_no_reason_to_refuse():
+    def is_refused(name):
+        return bool(problems("data-dir: new", f"ETCD_DATA_DIR={name}"))
+
+    unpack(Path.cwd())
+    # The keys of the killed etcd are only in its log.
+    assert is_refused("n1")
+    assert is_refused("killed")
+    (segment,) = Path("killed/member/wal").iterdir()
+    segment.write_bytes(b"")
+    assert not is_refused("killed")
+    shutil.copytree("killed", "guarded")
+    with Path("guarded/member/snap/db").open("wb") as file:
+        writer = BoltWriter(partial(os.pwrite, file.fileno()))
+        writer.begin_bucket(buckets.AUTH_USERS)
+        writer.add(b"root", b"\x0a\x04root")
+        writer.end_bucket()
+        writer.finish()
+    assert is_refused("guarded")
+    Path("killed/zetcd/wal").mkdir(parents=True)
+    Path("killed/zetcd/wal/00000000-0000000000000001.wal").touch()
+    assert is_refused("killed")
 
 
 def test_a_member_rejoins_beside_the_variable_that_names_etcds_old_directory():
