@@ -69,7 +69,7 @@ class Machine:
         """Run ``script`` as the init process, and wait until it prints that it is ready."""
         self.name = name
         for part in ("upper", "work", "root"):
-            (directory / part).mkdir(parents=True)
+            (directory / part).mkdir(parents=True, exist_ok=True)
         self._holder = subprocess.Popen(
             [*prefix, *as_init(), "bash", "-c", _MOUNT_OVERLAY + script],
             cwd=directory,

@@ -27,7 +27,7 @@ mount --bind "$INSTALLATION" opt/zetcd
 pivot_root . mnt/outside
 umount -l /mnt/outside
 echo "$NAME" >/etc/hostname
-mkdir "$HOME"
+mkdir -p "$HOME"
 cd /etc/systemd/system
 cp /lib/systemd/system/systemd-journald.{{service,socket}} .
 for each in sysinit basic timers multi-user; do echo '[Unit]' >$each.target; done
@@ -57,6 +57,7 @@ class SystemdMachine(Machine):
     """A systemd machine whose /opt/zetcd is the ``installation`` directory, shared with the other machines."""
 
     def __init__(self, name: str, directory: Path, installation: Path) -> None:
+        self._disks = directory, installation
         self._group = _own_group() / f"zetcd-test-{directory.name}"
         self._group.mkdir()
         prefix = [*in_cgroups([self._group]), "env", f"INSTALLATION={installation}"]
@@ -70,6 +71,11 @@ class SystemdMachine(Machine):
         self.copy(Path(__file__).with_name("scp.sh"), "/usr/local/sbin/scp")
         self.run("chmod 755 /usr/local/sbin/scp")
         crashes.follow(self.log)
+
+    def reboot(self) -> None:
+        """Boot again from the same disks. The machine loses its mounts, its units and its network."""
+        self.power_off()
+        SystemdMachine.__init__(self, self.name, *self._disks)
 
     def log(self) -> str:
         return self.type("journalctl --output cat")[1]

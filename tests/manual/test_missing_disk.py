@@ -1,4 +1,4 @@
-"""Runs deploy/zetcd.service under systemd, where the member cannot write beside its configuration file."""
+"""Runs deploy/zetcd.service under systemd, whose sandbox hides the record from writes and adds mounts of its own."""
 
 import pytest
 
@@ -10,28 +10,47 @@ from tests.manual.terminal import ROOT, send_wheel
 pytestmark = [pytest.mark.integration, pytest.mark.systemd, pytest.mark.timeout(1200)]
 
 #: /opt/zetcd is the machine's only file system on a real disk.
-_MOUNT = "mkdir -p /opt/zetcd/disk /var/lib/zetcd && mount --bind /opt/zetcd/disk /var/lib/zetcd"
+_MOUNT = "mount --bind /opt/zetcd/disk /var/lib/zetcd"
 _READ = "zetcdctl get greeting --print-value-only"
+_FORGET = "rm /etc/zetcd/config.toml.served"
 
 
-def test_the_unit_waits_for_its_disk_and_starts_empty_only_on_purpose(site, tmp_path):
+def test_the_unit_waits_for_its_disk_and_does_without_it_only_on_purpose(site, tmp_path):
     machine = site["node1"]
     send_wheel({"node1": machine}, ROOT, tmp_path)
     machine.copy(ROOT / "deploy", f"{HOME}/deploy")
     machine.run(page_chapters("own-authority.md")["Install"][0].script)
-    machine.run(f"""{_MOUNT}
-echo 'data-dir = "/var/lib/zetcd/data"' >/etc/zetcd/config.toml
-systemctl daemon-reload && systemctl start zetcd && zetcdctl put greeting hello""")
+    machine.run("""echo 'data-dir = "/var/lib/zetcd/data"' >/etc/zetcd/config.toml
+systemctl daemon-reload && systemctl start zetcd && zetcdctl put greeting old""")
 
-    def start_without_the_disk():
-        machine.run("systemctl stop zetcd && umount /var/lib/zetcd")
+    def reboot():
+        machine.run("systemctl stop zetcd")
+        machine.reboot()
+        machine.run("cp deploy/zetcd.service /etc/systemd/system/ && systemctl daemon-reload")
+
+    def assert_refused():
         assert machine.type("systemctl start zetcd")[0] != 0
-        assert "rm /etc/zetcd/config.toml.served" in machine.log()
+        wait_until(lambda: _FORGET in machine.log(), "the refusal is in the journal")
 
-    start_without_the_disk()
+    def await_greeting(text):
+        wait_until(lambda: machine.type(_READ) == (0, text), "systemd's next attempt serves")
+        machine.run("systemctl start zetcd")
+
+    reboot()
+    assert machine.run(f"systemctl start zetcd && {_READ}") == "old\n"
+    machine.run(f"systemctl stop zetcd && cp -a /var/lib/zetcd /opt/zetcd/disk && {_MOUNT}")
+    machine.run("systemctl start zetcd && zetcdctl put greeting new")
+
+    reboot()
+    assert machine.run(f"{_MOUNT} && systemctl start zetcd && {_READ}") == "new\n"
+
+    reboot()
+    assert_refused()
     machine.run(_MOUNT)
-    wait_until(lambda: machine.type(_READ) == (0, "hello\n"), "systemd's next attempt serves")
+    await_greeting("new\n")
 
-    start_without_the_disk()
-    machine.run("rm /etc/zetcd/config.toml.served")
-    wait_until(lambda: machine.type(_READ) == (0, ""), "an empty cluster serves")
+    reboot()
+    machine.run("rm -r /var/lib/zetcd/data")
+    assert_refused()
+    machine.run(_FORGET)
+    await_greeting("")

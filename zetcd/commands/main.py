@@ -245,8 +245,9 @@ def check(config_file: Path, *, show: bool) -> None:
 def record(config_file: Path) -> None:
     """Record in CONFIG_FILE.served where the member keeps its data.
 
-    With that record, a member whose disk is lost or not mounted refuses to found an empty cluster. A member writes it
-    by itself if it may. Otherwise, run this command as root once the member is ready, as deploy/zetcd.service does.
+    With that record, a member neither starts while its disk is not mounted, nor founds an empty cluster if it is lost.
+    A member writes it by itself if it may. Otherwise, run this command as root once the member is ready, as
+    deploy/zetcd.service does.
     """
     try:
         record_place(config_file, _load(config_file, {}))

@@ -46,7 +46,7 @@ from zetcd.runtime.files.runtime_directory import (
     remove_runtime_dir,
     socket_directory,
 )
-from zetcd.runtime.files.served import record_place
+from zetcd.runtime.files.served import record_place, refuse_missing_mount
 from zetcd.runtime.files.stamps import (
     MemberDirectories,
     is_overwritten,
@@ -250,6 +250,8 @@ def _log_start(config: Config, warnings: Sequence[Problem]) -> None:
 
 
 def _supervise(config: Config, program: ActorProgram, signals: int, launch: _Launch) -> NodeExit:
+    if launch.file is not None:
+        refuse_missing_mount(launch.file, config)
     is_initialized = contains_log(config.wal_dir)
     telemetry.log_as_etcd(config, etcd_lines.starting(config, is_initialized=is_initialized))
     refuse_etcd_data(config)

@@ -36,6 +36,8 @@ TimeoutStartSec=infinity
 User=zetcd
 Group=zetcd
 ExecStart={command}
+# Record where the data is, so that the member does not start without that disk. "+" runs this as root.
+ExecStartPost=-+{record}
 # Reloading is a no-op that lets logrotate scripts succeed. The member reopens its log file automatically.
 ExecReload=/bin/kill -HUP $MAINPID
 
@@ -172,7 +174,10 @@ def _quote(text: str) -> str:
 
 def member_unit(host: Host) -> str:
     """Return the contents of ``zetcd.service``."""
-    return MEMBER.format(command=exec_line("supervise", str(host.config_file)))
+    file = str(host.config_file)
+    return MEMBER.format(
+        command=exec_line("supervise", file), record=exec_line("config", "record", file)
+    )
 
 
 def standby_units(host: Host) -> dict[str, str]:

@@ -195,10 +195,9 @@ def test_the_members_unit_is_that_of_the_manual():
     def settings(text):
         return [line for line in text.splitlines() if line and not line.startswith("#")]
 
-    made = units.MEMBER.format(command="/opt/zetcd/bin/zetcd supervise /etc/zetcd/config.toml")
-    by_hand = settings((DEPLOY / "zetcd.service").read_text())
-    # A member from init never founds a cluster at a start, so it needs no record.
-    assert settings(made) == [each for each in by_hand if "config record" not in each]
+    line = "/opt/zetcd/bin/zetcd {} /etc/zetcd/config.toml".format
+    made = units.MEMBER.format(command=line("supervise"), record=line("config record"))
+    assert settings(made) == settings((DEPLOY / "zetcd.service").read_text())
 
 
 def test_text_stays_text_in_units_and_variables():

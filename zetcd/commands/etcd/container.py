@@ -6,7 +6,6 @@ import os
 import signal
 import sys
 from collections.abc import Sequence
-from pathlib import Path
 from typing import NoReturn
 
 from zetcd.commands.lean_start import collector_paused, import_now, import_structlog_without_rich
@@ -14,6 +13,7 @@ from zetcd.runtime.processes.core_files import forbid_core_files
 from zetcd.runtime.processes.stop_signals import exit_on_sigterm
 lazy from zetcd.commands.etcd import bitnami, running, volumes
 lazy from zetcd.commands.etcd.root_password import require_password
+lazy from zetcd.runtime.files.mounts import read_mounts
 
 
 def main(arguments: Sequence[str]) -> NoReturn:
@@ -29,7 +29,7 @@ def main(arguments: Sequence[str]) -> NoReturn:
         settings = running.with_all_sources(settings, rest, found.environment)
         if found.is_bitnami:
             bitnami.add_defaults(settings)
-        mounts = volumes.mounts_of(Path("/proc/self/mountinfo").read_bytes())
+        mounts = volumes.mounts_of(read_mounts())
         volumes.choose_data_dir(settings, mounts, is_bitnami=found.is_bitnami)
         config = running.configure(settings, found.environment)
         volumes.refuse_etcd_volume(config)

@@ -6,8 +6,6 @@ volumes are. If the choice is not clear, the member does not start.
 
 from __future__ import annotations
 
-import os
-import re
 from collections.abc import Iterable, Mapping
 from glob import glob
 from pathlib import Path
@@ -29,6 +27,7 @@ from zetcd.runtime.files.etcd_files import (
     is_superseded,
     record_import,
 )
+from zetcd.runtime.files.mounts import Mount
 
 #: The data directory of Bitnami's image, and the working directory of etcd's image, relative to the root.
 _OF_BITNAMI: Final = "bitnami/etcd/data"
@@ -42,17 +41,13 @@ _NESTED: Final = ("data", "etcd/data", "*.etcd")
 Mounts = Mapping[Path, bool]
 
 
-def mounts_of(mountinfo: bytes) -> Mounts:
-    """Return the writable mounts that the user has added, given the contents of /proc/self/mountinfo."""
-    mounts = {}
-    for line in mountinfo.splitlines():
-        fields, kind = line.split(), line.partition(b" - ")[2].split()[0]
-        name = re.sub(rb"\\([0-7]{3})", lambda found: bytes([int(found[1], 8)]), fields[4])
-        path = Path(os.fsdecode(name))
-        is_system = path == path.parent or any(map(path.is_relative_to, _SYSTEM))
-        if not is_system and b"rw" in fields[5].split(b","):
-            mounts[path] = kind != b"tmpfs"
-    return mounts
+def mounts_of(mounts: Iterable[Mount]) -> Mounts:
+    """Return the writable mounts that the user has added."""
+    return {
+        each.point: each.kind != "tmpfs"
+        for each in mounts
+        if each.is_writable and each.point.name and not any(map(each.point.is_relative_to, _SYSTEM))
+    }
 
 
 def choose_data_dir(

@@ -16,6 +16,7 @@ from zetcd.commands.etcd.volumes import choose_data_dir, mounts_of, refuse_etcd_
 from zetcd.commands.zetcdutl.main import run
 from zetcd.offline.check.member_lock import MemberPaths
 from zetcd.offline.rejoin import move_data_aside
+from zetcd.runtime.files.mounts import parse_mounts
 
 
 @pytest.fixture(autouse=True)
@@ -53,7 +54,7 @@ def test_only_the_writable_mounts_of_the_user_count():
 5 1 0:3 / /scratch rw - tmpfs tmpfs rw
 6 1 8:1 /v/c /run/secrets rw - ext4 /dev/sda1 rw
 """
-    assert mounts_of(mountinfo) == {Path("/my data"): True, Path("/scratch"): False}
+    assert mounts_of(parse_mounts(mountinfo)) == {Path("/my data"): True, Path("/scratch"): False}
 
 
 @pytest.mark.parametrize("is_bitnami", [False, True])

@@ -1,5 +1,6 @@
 """Tests when a configuration file that has served objects to founding a cluster."""
 
+import json
 import os
 import shutil
 from pathlib import Path
@@ -10,7 +11,8 @@ from click.testing import CliRunner
 from tests.other_disk import beside_the_disk
 from zetcd.commands.main import main
 from zetcd.config import load_config
-from zetcd.runtime.files.served import founding_objection, record_path
+from zetcd.errors import CannotJoin
+from zetcd.runtime.files.served import founding_objection, record_path, refuse_missing_mount
 
 
 @pytest.fixture
@@ -19,10 +21,10 @@ def tmpfs(tmp_path):
         yield directory
 
 
-def serve(home, data_dir, more=""):
+def serve(home, data_dir):
     """Write a file in ``home``, make its member's directory, and record it as the unit does."""
     file = home / "config.toml"
-    file.write_text(f'data-dir = "{data_dir}"\n{more}')
+    file.write_text(f'data-dir = "{data_dir}"')
     Path(data_dir, "member").mkdir(parents=True, exist_ok=True)
     done = CliRunner().invoke(main, ["config", "record", str(file)])
     assert (done.exit_code, done.output) == (0, "")
@@ -79,15 +81,39 @@ def test_a_damaged_record_objects_until_the_member_serves_again(tmp_path, conten
     file = serve(tmp_path, tmp_path / "data")
     record_path(file).write_bytes(content)
     assert str(record_path(file)) in objection(file)
+    refuse_missing_mount(file, load_config(file))
     assert objection(serve(tmp_path, tmp_path / "data")) == ""
 
 
-@pytest.mark.parametrize(
-    "setting",
-    ['initial-cluster-state = "existing"', '[raft]\nfounding-until = "2001-01-01T00:00:00Z"'],
-)
-def test_a_file_that_cannot_found_gets_no_record(tmp_path, setting):
-    assert not record_path(serve(tmp_path, tmp_path / "data", setting)).exists()
+def test_a_copied_project_is_not_sent_to_the_originals_data(tmp_path, monkeypatch):
+    (tmp_path / "original").mkdir()
+    monkeypatch.chdir(tmp_path / "original")
+    serve(Path.cwd(), "data")
+    shutil.copytree(Path.cwd(), tmp_path / "copy", ignore=shutil.ignore_patterns("data"))
+    monkeypatch.chdir(tmp_path / "copy")
+    assert objection(Path("config.toml")) == ""
+
+
+def test_a_record_keeps_the_fields_of_0_14_0_and_needs_no_others(tmp_path, tmpfs):
+    file = serve(tmpfs, tmp_path / "data")
+    old = {"data_dir": f"{tmp_path}/data", "is_on_other_disk": True}
+    assert json.loads(record_path(file).read_text()).items() > old.items()
+    record_path(file).write_text(json.dumps(old))
+    refuse_missing_mount(file, load_config(file))
+    assert f"rm {file}.served ;" in objection(file)
+
+
+def test_a_missing_mount_stops_only_a_member_below_it(tmp_path):
+    file = serve(tmp_path, tmp_path / "disk/data")
+    place = json.loads(record_path(file).read_text()) | {"mount_point": f"{tmp_path}/disk"}
+    record_path(file).write_text(json.dumps(place))
+    refuse_missing_mount(file, load_config(file))
+    record_path(file).write_text(json.dumps(place | {"is_on_other_disk": True}))
+    with pytest.raises(CannotJoin, match=f"{tmp_path}/disk,"):
+        refuse_missing_mount(file, load_config(file))
+    file.write_text(f'data-dir = "{tmp_path}/moved"')
+    refuse_missing_mount(file, load_config(file))
+    assert "Mount it" in objection(file)
 
 
 def test_the_members_user_can_read_what_root_has_recorded(tmp_path):
