@@ -318,9 +318,8 @@ def settings(added: MemberAdded) -> dict[str, str | list[str]]:
     loopback = _loopback_address(first)
     is_local = all(map(_is_local, others))
     native = _url("tcp", loopback, _port(first, _NATIVE_PORT))
-    # To write the native URL is to open that port, which checks no certificates. Only a member that shares its machine
-    # needs one of its own.
-    needs_native = not has_tls and native != _DEFAULT_NATIVE_URL
+    # Only a member that shares its machine cannot have the default.
+    needs_native = native != _DEFAULT_NATIVE_URL
     return {
         "name": added.name,
         "listen-peer-urls": [
@@ -363,11 +362,14 @@ def lines(added: MemberAdded) -> Iterator[str]:
         yield "# Check the listen URLs and client URLs before use. They were guessed from the peer URLs."
     mark = "" if added.is_human_readable else "# "
     yield "# Settings for the zetcd configuration file:"
+    has_tls = chosen["listen-client-urls"][0].startswith("https:")
     for name, value in chosen.items():
         if added.is_replacement and name in _GUESSED:
             continue
         shown = _toml(value) if isinstance(value, str) else f"[{', '.join(map(_toml, value))}]"
-        yield f"{mark}{name} = {shown}"
+        # To write the native URL is to open that port, which checks no certificates.
+        is_closed = has_tls and name == "listen-native-client-urls"
+        yield f"{mark}gateway.native-processes = 0" if is_closed else f"{mark}{name} = {shown}"
     yield from _missing_settings(added, chosen)
 
 

@@ -88,6 +88,14 @@ def test_the_native_port_stays_on_the_loopback_address_of_the_member(host, nativ
     assert config.listen_native_client_urls == (f"tcp://{native}:2382",)
 
 
+@pytest.mark.parametrize("peer", ["tcp://127.0.0.1:3380", "tcp://127.0.0.2:2380", "tcp://n1:2382"])
+def test_a_second_tls_member_on_a_machine_has_no_native_port(peer):
+    lines = added_lines(added("tcp://127.0.0.1:2380", peer, "https://127.0.0.1:2379"))
+    printed = tomllib.loads("\n".join(each for each in lines if " = " in each))
+    tls = {"client-transport-security": {"cert-file": "a.crt", "key-file": "a.key"}}
+    assert config_from_table(printed | tls).gateway.native_processes == 0
+
+
 @pytest.mark.parametrize("client", ["http://localhost:2379", "http://[::1]:1", "unix://etcd:0"])
 def test_clients_stay_local_if_those_of_the_other_members_are(client, tmp_path):
     what = added("http://n1:2380", "http://n2:2380", client)
