@@ -41,12 +41,11 @@ static void arrange(route *self, const size_t *learned, size_t learned_count)
     if (count == 0)
         self->order[count++] = self->current;
     self->preferred_count = count;
-    for (size_t i = 0; i < learned_count; i++)
-        if (!contains(self->order, count, learned[i]))
-            self->order[count++] = learned[i];
-    for (size_t i = 0; i < self->own_count; i++)
-        if (!contains(self->order, count, i))
-            self->order[count++] = i;
+    for (size_t i = 0; i < learned_count + self->own_count; i++) {
+        size_t slot = i < learned_count ? learned[i] : i - learned_count;
+        if (!contains(self->order, count, slot))
+            self->order[count++] = slot;
+    }
     self->spares_count = count - self->preferred_count;
     self->position = self->preferred_count - 1;
     move_to(self, self->current);
@@ -55,36 +54,31 @@ static void arrange(route *self, const size_t *learned, size_t learned_count)
 
 /* --- creation ------------------------------------------------------------------------------------------- */
 
-static int take_own(route *self, char *urls, zetcd_error *error)
+static int take_own(route *self, const char *urls, zetcd_error *error)
 {
-    char *rest = nullptr;
-    for (const char *url = strtok_r(urls, ", ", &rest); url != nullptr; url = strtok_r(nullptr, ", ", &rest)) {
-        if (strncmp(url, "tcp://", 6) != 0 || strrchr(url + 6, ':') == nullptr)
-            return fail_argument(error, "an endpoint must be tcp://host:port");
-        if (snprintf(self->slots[self->own_count++].url, URL_BYTES, "%s", url) >= URL_BYTES)
-            return fail_argument(error, "an endpoint must be shorter than 320 bytes");
+    for (urls += strspn(urls, ", "); *urls != 0; urls += strspn(urls, ", ")) {
+        char *url = self->slots[self->own_count++].url;
+        int size = snprintf(url, URL_BYTES, "%.*s", (int)strcspn(urls, ", "), urls);
+        if (size >= URL_BYTES || strncmp(url, "tcp://", 6) != 0 || strrchr(url + 6, ':') == nullptr)
+            return fail_argument(error, "an endpoint must be tcp://host:port, and shorter than 320 bytes");
+        urls += size;
     }
-    return self->own_count > 0 ? 0 : fail_argument(error, "endpoints must not be empty");
+    if (self->own_count == 0)
+        return fail_argument(error, "endpoints must not be empty");
+    arrange(self, (size_t[1]){}, 0);
+    self->tried = 1;
+    return 0;
 }
 
 int route_init(route *self, const char *urls, const zetcd_options *options, zetcd_error *error)
 {
-    *self = (route){.is_encrypted = options->server_keys_file != nullptr};
+    *self = (route){.follow = options->follow, .is_encrypted = options->server_keys_file != nullptr};
     size_t count = slots_count(self) + 1;
     for (const char *each = urls; *each != 0; each++)
         count += *each == ',' || *each == ' ';
     self->slots = calloc(count, sizeof(*self->slots));
     self->order = calloc(count, sizeof(*self->order));
-    char *text = strdup(urls);
-    bool has_room = self->slots != nullptr && self->order != nullptr && text != nullptr;
-    int number = has_room ? take_own(self, text, error) : fail_memory(error);
-    free(text);
-    if (number != 0)
-        return number;
-    self->follow = options->follow == ZETCD_FOLLOW_DEFAULT && self->own_count == 1 ? ZETCD_FOLLOW_OFF : options->follow;
-    arrange(self, nullptr, 0);
-    self->tried = 1;
-    return 0;
+    return self->slots != nullptr && self->order != nullptr ? take_own(self, urls, error) : fail_memory(error);
 }
 
 void route_copy(route *self, const route *other)
@@ -210,8 +204,8 @@ const char *route_objection(const route *self, size_t slot, const zetcd_welcome 
         return nullptr;
     if (welcome->cluster_id != self->cluster_id)
         return "it belongs to another cluster";
-    for (size_t i = 0; i < VOTERS_MAX && self->voters[i].id != 0; i++)
-        if (self->voters[i].id == welcome->member_id && self->voters[i].is_removed)
+    for (size_t i = 0; i < VOTERS_MAX && self->voter_ids[i] != 0; i++)
+        if (self->voter_ids[i] == welcome->member_id && !self->is_voter[i])
             return "this member was removed from the cluster";
     return nullptr;
 }
@@ -223,7 +217,7 @@ int64_t route_welcomed(route *self, uint64_t cluster_id, int64_t now)
     self->cluster_id = cluster_id;
     if (self->first_list_at == 0)
         self->first_list_at = now + FIRST_LIST_DELAY;
-    if (self->follow == ZETCD_FOLLOW_OFF)
+    if (self->follow == ZETCD_FOLLOW_OFF || (self->follow == ZETCD_FOLLOW_DEFAULT && self->own_count == 1))
         return FAR;
     return self->source_due != 0 && self->source == self->current ? self->source_due : self->first_list_at;
 }
@@ -241,17 +235,13 @@ static size_t place(route *self, const char *url)
     return vacant;
 }
 
-static void record_voters(route *self, const zetcd_member_list_response *list)
+static void record_voter(route *self, uint64_t id)
 {
-    for (size_t i = 0; i < VOTERS_MAX; i++)
-        self->voters[i].is_removed = true;
-    for (size_t i = 0; i < list->members_count; i++) {
-        size_t at = 0;
-        while (at < VOTERS_MAX && self->voters[at].id != 0 && self->voters[at].id != list->members[i].id)
-            at++;
-        if (at < VOTERS_MAX && !list->members[i].is_learner)
-            self->voters[at] = (voter){.id = list->members[i].id};
-    }
+    size_t at = 0;
+    while (at < VOTERS_MAX - 1 && self->voter_ids[at] != 0 && self->voter_ids[at] != id)
+        at++;
+    self->voter_ids[at] = id;
+    self->is_voter[at] = true;
 }
 
 void route_learn(route *self, const zetcd_member_list_response *list, int64_t now)
@@ -270,7 +260,10 @@ void route_learn(route *self, const zetcd_member_list_response *list, int64_t no
     for (size_t i = 0; i < found.count; i++)
         if (self->follow == ZETCD_FOLLOW_ON || (self->shares_view && reach_of(found.urls[i]) == OTHER_MACHINE))
             learned[count++] = place(self, found.urls[i]);
-    record_voters(self, list);
+    memset(self->is_voter, 0, sizeof(self->is_voter));
+    for (size_t i = 0; i < list->members_count; i++)
+        if (!list->members[i].is_learner)
+            record_voter(self, list->members[i].id);
     self->source = self->current;
     self->source_due = now + LIST_INTERVAL;
     arrange(self, learned, count);

@@ -29,11 +29,6 @@ typedef struct endpoint {
     key_trial trial;
 } endpoint;
 
-typedef struct voter {
-    uint64_t id;
-    bool is_removed;
-} voter;
-
 /** Endpoints are identified by their slots, which do not move, because a transport borrows their URLs and trials. */
 typedef struct route {
     /** The own endpoints, followed by room for a list and for a current endpoint that is no longer listed. */
@@ -50,8 +45,9 @@ typedef struct route {
     bool prefers_learned;
     /** The id of the last session's cluster. */
     uint64_t cluster_id;
-    /** The first members that have been voters. Unused entries have the id 0. */
-    voter voters[VOTERS_MAX];
+    /** The first members that have been voters, followed by zeros, and whether each is one in the last list. */
+    uint64_t voter_ids[VOTERS_MAX];
+    bool is_voter[VOTERS_MAX];
     /** 0 before the first WELCOME. */
     int64_t first_list_at;
     /** The slot that gave the last list, and when to ask it again. The time is 0 if there is no list. */

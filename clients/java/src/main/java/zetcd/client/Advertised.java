@@ -4,7 +4,6 @@ import java.net.InetAddress;
 import java.util.List;
 import java.util.function.Predicate;
 import java.util.stream.IntStream;
-import zetcd.messages.Member;
 
 /** Selects the URLs of a member list that a client may use. */
 final class Advertised {
@@ -12,9 +11,8 @@ final class Advertised {
 
     private Advertised() {}
 
-    /** Returns the first URL of every member, then the second, and so on. */
-    static List<String> urls(List<Member> members) {
-        List<List<String>> voters = members.stream().map(Member::nativeUrls).toList();
+    /** Returns the first of every member's URLs, then the second, and so on. */
+    static List<String> urls(List<List<String>> voters) {
         return IntStream.range(0, voters.stream().mapToInt(List::size).max().orElse(0))
                 .boxed()
                 .flatMap(rank -> voters.stream().filter(urls -> rank < urls.size()).map(urls -> urls.get(rank)))

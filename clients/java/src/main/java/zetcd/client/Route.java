@@ -22,9 +22,7 @@ final class Route {
     private static final Pause PAUSE = new Pause(50, 1000);
 
     private final List<String> own;
-    private final boolean asks;
-    private final boolean isForced;
-    private final boolean isEncrypted;
+    private final ClientOptions options;
     private final RandomGenerator random;
     /** Whether a list has shown that the client shares the members' view of the network. */
     private boolean sharesView;
@@ -57,9 +55,7 @@ final class Route {
 
     Route(ClientOptions options, RandomGenerator random) {
         this.own = options.endpoints();
-        this.isForced = Boolean.TRUE.equals(options.follow());
-        this.asks = isForced || options.follow() == null && own.size() > 1;
-        this.isEncrypted = options.curve() != null || options.keyFiles() != null;
+        this.options = options;
         this.random = random;
         this.preferred = own;
         this.current = own.getFirst();
@@ -185,7 +181,7 @@ final class Route {
 
     /** Returns why a URL that has sent this WELCOME must get no token, password or request, or null if it may. */
     String objection(String endpoint, Welcome welcome) {
-        if (isEncrypted || trusts(endpoint)) {
+        if (options.curve() != null || options.keyFiles() != null || trusts(endpoint)) {
             return null;
         } else if (welcome.clusterId() != clusterId) {
             return "it belongs to cluster %x, not %x".formatted(welcome.clusterId(), clusterId);
@@ -200,13 +196,14 @@ final class Route {
         source = shownId == clusterId ? source : null;
         clusterId = shownId;
         firstListAt = Math.min(firstListAt, now + FIRST_LIST_DELAY);
+        boolean asks = options.follow() == null ? own.size() > 1 : options.follow();
         return !asks ? Session.NEVER : current.equals(source) ? listedAt + LIST_INTERVAL : firstListAt;
     }
 
     /** Takes the member list that the current member has given. */
     void learn(List<Member> members, long now) {
         List<Member> voting = members.stream().filter(each -> !each.isLearner()).toList();
-        List<String> listed = Advertised.urls(voting);
+        List<String> listed = Advertised.urls(voting.stream().map(Member::nativeUrls).toList());
         source = current;
         listedAt = now;
         voters.replaceAll((_, _) -> false);
@@ -216,7 +213,7 @@ final class Route {
         own.stream().filter(listed::contains).forEach(each -> ownListed.put(each, true));
         List<String> remote = listed.stream().filter(each -> !Advertised.isLoopback(each)).toList();
         sharesView |= !Collections.disjoint(own, remote);
-        arrange(isForced ? listed : sharesView ? remote : List.of());
+        arrange(Boolean.TRUE.equals(options.follow()) ? listed : sharesView ? remote : List.of());
     }
 
     /** Divides the learned and own URLs into preferred ones and spares. */

@@ -38,6 +38,10 @@ class RouteTest {
         return route.objection("tcp://" + address, Gateway.WELCOME.withClusterId(cluster).withMemberId(member)) == null;
     }
 
+    private static List<String> listed(List<Member> members) {
+        return Advertised.urls(members.stream().map(Member::nativeUrls).toList());
+    }
+
     private static String shown(List<String> urls) {
         return String.join(" ", urls).replace("tcp://", "");
     }
@@ -102,9 +106,9 @@ class RouteTest {
     @Test
     void firstUrlsComeFirstAndTheListIsBounded() {
         List<Member> members = members("b:1,b:2,b:3 c:1,b:1 *:1,d:2 [::]:1 0.0.0.0:1 e e:0");
-        assertEquals("b:1 c:1 b:2 d:2 b:3", shown(Advertised.urls(members)));
+        assertEquals("b:1 c:1 b:2 d:2 b:3", shown(listed(members)));
         String many = IntStream.range(1, 100).mapToObj(port -> "b:" + port).collect(Collectors.joining(","));
-        List<String> listed = Advertised.urls(members(many + " c:1"));
+        List<String> listed = listed(members(many + " c:1"));
         assertEquals(Advertised.URLS_MAX, listed.size());
         assertEquals("tcp://c:1", listed.get(1));
     }
