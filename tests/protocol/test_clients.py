@@ -68,7 +68,9 @@ def test_the_c_example_is_the_one_that_is_compiled() -> None:
 #: The files that decide where each client connects, and how many lines they may have together.
 _FOLLOWING = {
     "python": ("../zetcd/client", "membership.py", 156),
+    "c": ("c/src", "route.c route.h advertised.c advertised.h listing.c", 553),
     "go": ("go", "listing.go membership.go", 242),
+    "java": ("java/src/main/java/zetcd/client", "Route.java Advertised.java Listing.java", 365),
     "rust": ("rust/src", "route.rs session/listing.rs", 358),
     "typescript": ("typescript/src", "membership.ts", 187),
 }
