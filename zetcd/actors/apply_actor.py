@@ -136,10 +136,8 @@ _REMOVED_ELECTIONS: Final = 3
 #: The applied index is sent to the raft actor whenever it has advanced by this many entries. Each update wakes up the
 #: raft actor, which only needs an approximate value because its limits are in the thousands of entries.
 _APPLIED_ENTRIES_MAX: Final = 64
-#: While entries keep coming, a smaller advance is sent at this interval, so that no timer wakes up this actor.
-_APPLIED_INTERVAL_SECONDS: Final = 0.1
-#: The final index is sent once no entry has come for this long.
-_APPLIED_QUIET_SECONDS: Final = 0.03
+#: How long to wait before sending the applied index if it has advanced by only a few entries.
+_APPLIED_INTERVAL_SECONDS: Final = 0.02
 #: The maximum number of messages to defer during a long-running entry. Any further messages remain in the inbox.
 _DEFERRED_MAX: Final = 16_384
 #: Messages from the raft actor that can be handled while a transaction is paused, because they do not touch the store.
@@ -258,7 +256,6 @@ class ApplyActor(Actor):
         self._reported_index: Index = 0
         #: The time at which the applied index should next be sent to the raft actor.
         self._next_applied_report = 0.0
-        self._applied_reported_at = 0.0
         self._metrics = ApplyMetrics()
         self._maintenance = StoreMaintenance(
             setting,
@@ -537,17 +534,13 @@ class ApplyActor(Actor):
         unreported = self._applier.state.consistent_index - self._reported_index
         if unreported >= _APPLIED_ENTRIES_MAX or output.has_new_members:
             self._report_applied(now)
-        else:
-            latest = self._applied_reported_at + _APPLIED_INTERVAL_SECONDS
-            self._next_applied_report = min(now + _APPLIED_QUIET_SECONDS, latest)
 
     def _report_applied(self, now: float) -> None:
         """Send the applied index to the raft actor, which only needs occasional updates to enforce its limits."""
-        self._next_applied_report = now + _APPLIED_QUIET_SECONDS
+        self._next_applied_report = now + _APPLIED_INTERVAL_SECONDS
         applied = self._applier.state.consistent_index
         if applied != self._reported_index and self.mailbox.send(RAFT, Applied(applied)):
             self._reported_index = applied
-            self._applied_reported_at = now
 
     def _report_changes(self, output: ApplyOutput) -> None:
         """Log changes to alarms and users, and notify the other actors of membership and permission changes."""

@@ -162,17 +162,16 @@ def encode_batch(draft: BatchDraft, cursor: Cursor, *, last_index: Index, flags:
         flags |= (
             zero_sectors(draft.body, cursor.offset + BATCH_ALIGNMENT_BYTES) << ZERO_SECTORS_SHIFT
         )
-    # Pass the arguments by position, because keyword arguments make this call much slower.
     header = BatchHeader(
-        draft.length,
-        cursor.sequence,
-        cursor.offset,
-        first_index,
-        last_index,
-        len(draft.records),
-        flags,
-        cursor.chain,
-        google_crc32c.extend(cursor.chain, draft.body),
+        length=draft.length,
+        sequence=cursor.sequence,
+        offset=cursor.offset,
+        first_index=first_index,
+        last_index=last_index,
+        record_count=len(draft.records),
+        flags=flags,
+        previous_chain=cursor.chain,
+        chain=google_crc32c.extend(cursor.chain, draft.body),
     )
     return Batch(header, draft.body)
 

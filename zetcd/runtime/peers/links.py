@@ -73,8 +73,6 @@ _ENTRIES_FRAMES_MAX: Final = 1_024
 #: The maximum number of open connections to non-members. The least recently used connection is closed first.
 _NON_MEMBERS_MAX: Final = 16
 _POLLOUT: Final = int(zmq.POLLOUT)
-#: How often the events of all lanes are read. `link_state` does not wait for that.
-_EVENTS_SECONDS: Final = 0.2
 #: The maximum number of distinct rejection reasons to retain for logging.
 _REJECTIONS_MAX: Final = 16
 
@@ -293,8 +291,6 @@ class _Peer:
     def state(self) -> LinkState:
         current = self.current()
         monitors = [each.urgent.monitor for each in self._lanes.values()]
-        for monitor in monitors:
-            monitor.read_events()
         used = [each for each in monitors if each.is_open or each.closed_count]
         is_closed = bool(used) and not any(each.is_open for each in used)
         resets = current.urgent.monitor.closed_count + self.damaged_count
@@ -388,7 +384,6 @@ class ZmqPeerSender:
         self._node_id = node_id
         self._peers: dict[NodeID, _Peer] = {}
         self._headers: dict[tuple[NodeID, int], bytes] = {}
-        self._next_events = 0.0
         #: The connections opened by `send_once`, with their expiry times. They are keyed by URL and ordered by expiry.
         self._non_members: dict[str, tuple[Lane, float]] = {}
 
@@ -414,9 +409,6 @@ class ZmqPeerSender:
 
     def read_events(self) -> None:
         now = time.monotonic()
-        if now < self._next_events:
-            return
-        self._next_events = now + _EVENTS_SECONDS
         for peer in self._peers.values():
             peer.maintain(now)
         for lane, _ in self._non_members.values():

@@ -105,7 +105,7 @@ def _too_large(what: str, size: int, limit: int) -> RefusedRequest:
 class RouteReader:
     """Decodes the header blocks of one connection, and caches the results."""
 
-    __slots__ = ("_common_name", "_decoder", "_heads", "_named", "_routes")
+    __slots__ = ("_common_name", "_decoder", "_heads", "_routes")
 
     def __init__(self, heads: HeadReader, common_name: str = "") -> None:
         """Start with an empty dynamic table. ``common_name`` comes from the client's certificate; see `Head`."""
@@ -113,8 +113,6 @@ class RouteReader:
         self._common_name = common_name
         self._decoder = HeaderDecoder()
         self._routes: dict[bytes, Route] = {}
-        #: By method, the latest shared `Head` and its copy with the common name.
-        self._named: dict[int, tuple[Head, Head]] = {}
 
     def read(self, block: bytes) -> Route:
         """Decode and parse a request's header block.
@@ -127,19 +125,13 @@ class RouteReader:
     def _decode(self, block: bytes) -> Route:
         route = self._heads.read(self._decode_fields(block))
         if self._common_name and isinstance(route[0], Head):
-            route = self._with_common_name(route[0]), route[1]
+            # The cached `Head` may be shared with other clients, so copy it before adding the common name.
+            route = replace(route[0], common_name=self._common_name), route[1]
         if not self._decoder.has_changed and len(block) <= _CACHED_BYTES_MAX:
             if len(self._routes) >= _ROUTES_MAX:
                 self._routes.clear()
             self._routes[block] = route
         return route
-
-    def _with_common_name(self, shared: Head) -> Head:
-        known = self._named.get(id(shared.method))
-        if known is None or known[0] is not shared:
-            known = shared, replace(shared, common_name=self._common_name)
-            self._named[id(shared.method)] = known
-        return known[1]
 
     def read_trailers(self, block: bytes) -> list[Field]:
         """Return the fields of a header block that does not start a request.
