@@ -11,7 +11,7 @@ replicas: 3
 # Build the image with `make image`, and push it to your own registry.
 image:
   repository: localhost/zetcd
-  # 0.13.0 or later. Defaults to the chart's appVersion.
+  # 0.14.0 or later. Defaults to the chart's appVersion.
   tag: ""
   pullPolicy: IfNotPresent
   # Names of image pull Secrets.

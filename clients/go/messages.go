@@ -497,11 +497,11 @@ func (m *DeleteRangeResponse) walk(c *coder) {
 	list(c, &m.PrevKVs, part)
 }
 
-// DowngradeRequest: prepares the cluster for a rollback to the previous release, or cancels the preparation.
+// DowngradeRequest: checks the target of a rollback. No action changes anything, because a rollback to the previous release needs no preparation.
 type DowngradeRequest struct {
 	// The operation to perform.
 	Action DowngradeAction
-	// The previous zetcd release to downgrade to, such as 0.12. Not required for CANCEL.
+	// The previous zetcd release to downgrade to, such as 0.14. Not required for CANCEL.
 	Version string
 }
 
@@ -512,11 +512,11 @@ func (m *DowngradeRequest) walk(c *coder) {
 	c.text(&m.Version)
 }
 
-// DowngradeResponse: the response to a DowngradeRequest. Check the health verdict to find out when the members are ready to be rolled back.
+// DowngradeResponse: the response to a DowngradeRequest.
 type DowngradeResponse struct {
 	// The response header.
 	Header ResponseHeader
-	// Whether a downgrade is enabled, meaning that the members are preparing for a rollback or are ready for one.
+	// Always false.
 	IsEnabled bool
 }
 

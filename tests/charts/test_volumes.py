@@ -21,6 +21,7 @@ import pytest
 from bench.systems.member import MemberProcess
 from tests.certificates import Authority
 from tests.charts.rendering import containers_of, pod_of, render
+from tests.compatibility.record import PREVIOUS_RELEASE
 from tests.compatibility.released import environment_of
 from tests.integration.cluster import has_ended, wait_until
 from tests.ports import free_ports
@@ -186,9 +187,9 @@ def new_pods(tmp_path):
         each.lose(*range(3))
 
 
-@pytest.fixture(params=[__version__, "0.13.0"])
+@pytest.fixture(params=[__version__, PREVIOUS_RELEASE])
 def release(request, monkeypatch):
-    """Run the pods with each release that the chart has scripts for."""
+    """Run the pods with each release that the chart accepts."""
     if request.param != __version__:
         for name, value in environment_of(request.param).items():
             monkeypatch.setitem(ENVIRONMENT, name, value)

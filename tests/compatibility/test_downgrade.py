@@ -131,8 +131,9 @@ def test_releases_with_older_formats_refuse_the_data_and_are_no_target(tmp_path:
     with Cluster(tmp_path, 1, SETTINGS) as cluster:
         (node,) = cluster.nodes
         wait_upgraded(node)
-        code, said = downgrade(node, "enable", "0.3")
-        assert (code, "restore a snapshot" in said) == (1, True)
+        for target in ("0.3", "0.12", "0.13"):
+            code, said = downgrade(node, "enable", target)
+            assert (code, "restore a snapshot" in said) == (1, True)
         assert node.stop() == 0
         for release in OLDER_FORMATS:
             # Remove the store, as after a power loss, so that only the log format can cause the rejection.
@@ -140,7 +141,7 @@ def test_releases_with_older_formats_refuse_the_data_and_are_no_target(tmp_path:
             assert_refused(node, release)
 
 
-def test_a_downgrade_that_0_12_0_began_loses_nothing_and_can_be_cancelled(tmp_path: Path) -> None:
+def test_a_downgrade_that_0_12_0_began_loses_nothing_and_ends_by_itself(tmp_path: Path) -> None:
     """0.12.0 is the last release that accepts the target 0.3. Both members convert their stores."""
     cluster = Cluster(tmp_path, 2, SETTINGS)
     earlier, today = cluster.nodes
@@ -152,7 +153,8 @@ def test_a_downgrade_that_0_12_0_began_loses_nothing_and_can_be_cancelled(tmp_pa
             for _ in range(12):
                 large = os.urandom(30_000).hex().encode()
                 client.put(b"kept", large)
-        code, said = downgrade(earlier, "enable", "0.3")
+        enable = ("--endpoints", earlier.endpoint, "downgrade", "enable", "0.3")
+        code, said = run("zetcdctl", *enable, release="0.12.0")
         assert (code, "are ready for the downgrade" in said) == (0, True), said
         for node in cluster.nodes:
             assert node.stop() == 0
@@ -161,12 +163,6 @@ def test_a_downgrade_that_0_12_0_began_loses_nothing_and_can_be_cancelled(tmp_pa
             node.start()
         wait_until(lambda: earlier.is_serving() and today.is_serving(), "both serve")
         restart(today, loses_store=True)
-        with client_of(cluster) as client:
-            wait_until(
-                lambda: "downgrade-ready" in [each.code for each in client.health().findings],
-                "it is still prepared",
-            )
-        assert downgrade(today, "cancel")[0] == 0
         for node in cluster.nodes:
             wait_upgraded(node)
             wait_until(

@@ -190,7 +190,7 @@ def test_a_release_does_not_wait_for_the_disk(device, has_failed):
         log.background.wait()
         if has_failed:
             with pytest.raises(DiskFailed):
-                log.downgrade(0)
+                log.upgrade()
         else:
             assert len(list(device.path.glob("*.wal"))) == 1
 

@@ -20,7 +20,7 @@ NEED_A_QUORUM = """
 put k v; put k v --ttl=5; get k; del k; compaction 1; lock l true; elect e v; elect e --listen
 lease grant 5; lease revoke 1; lease timetolive 1; lease list; lease keep-alive --once 1
 member add m --peer-urls=http://127.0.0.1:1; member remove 1; member promote 1; move-leader 1
-endpoint health; status --check; alarm disarm; auth enable; auth disable; downgrade cancel
+endpoint health; status --check; alarm disarm; auth enable; auth disable
 user add u:p; user delete u; user list; role add r; role list; limit list; children /; history k
 """
 

@@ -100,9 +100,9 @@ def previous(released):
     return released(PREVIOUS_RELEASE)
 
 
-@pytest.fixture(params=[__version__, "0.13.0"])
+@pytest.fixture(params=[__version__, PREVIOUS_RELEASE])
 def restoring_release(request, image, released):
-    """Return the version and the image of a release that can restore. 0.13.0 lacks `zetcd backup folders`."""
+    """Return the version and the image of a release that can restore."""
     return request.param, image if request.param == __version__ else released(request.param).image
 
 

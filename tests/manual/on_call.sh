@@ -69,5 +69,5 @@ zetcdctl limit remove user alice
 zetcdctl auth disable
 zetcdctl auth enable
 
-zetcdctl downgrade enable 0.14 --wait 0s
+zetcdctl downgrade enable 0.14
 zetcdctl downgrade cancel

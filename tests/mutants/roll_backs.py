@@ -17,7 +17,7 @@ ROLL_BACKS: Final = (
     Mutant(
         "log keeps its version after the upgrade",
         "an earlier release replays the log after a loss of power",
-        (Edit("zetcd/actors/downgrade.py", "self._storage.upgrade()", "pass"),),
+        (Edit("zetcd/actors/wal_actor.py", "self._storage.upgrade()", "pass"),),
         _TESTS,
     ),
     Mutant(

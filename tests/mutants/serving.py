@@ -136,20 +136,4 @@ SERVING: Final = (
             "takes a store at its quota",
         ),
     ),
-    Mutant(
-        "downgrade by an old member table",
-        "a member that is behind says that a downgrade has nothing to prepare",
-        (
-            Edit(
-                "zetcd/gateway/routing/router.py",
-                "elif pending.is_confirmed or request.action is DowngradeAction.VALIDATE:",
-                "elif True:",
-            ),
-        ),
-        _named(
-            _GATE_TESTS,
-            "test_an_old_member_table_does_not_say_that_no_downgrade_is_needed",
-            "takes a downgrade right after the last upgrade",
-        ),
-    ),
 )

@@ -13,7 +13,7 @@ from hypothesis import strategies as st
 
 from tests.doubles.backend import MemoryBackend
 from zetcd.common.keys.encryption import EncryptionKeys
-from zetcd.common.version import LOG_VERSION, LOG_VERSION_PREVIOUS
+from zetcd.common.version import LOG_VERSION
 from zetcd.core.apply import Applier, ApplierOptions, Identity, initialise
 from zetcd.core.apply.running_digest import STEP_BYTES, STEP_ROWS
 from zetcd.core.lease import Lessor
@@ -70,7 +70,7 @@ def some_entry(rng: Random, index: int) -> LogEntry:
         puts = tuple(kv.PutRequest(b"k%03d" % at) for at in range(OLD_KEYS))
         batch = ProposalBatch(origin, index, (kv.TxnRequest(success=puts),))
     elif index % 40 == 15 or kind < 0.01:
-        version = LOG_VERSION_PREVIOUS if kind < 0.01 and index < 90 else LOG_VERSION
+        version = LOG_VERSION - 1 if kind < 0.01 and index < 90 else LOG_VERSION
         request = cluster.ClusterVersionRequest(version, is_downgrade=version != LOG_VERSION)
         batch = ProposalBatch(origin, index, (request,), is_internal=True)
     elif kind < 0.04:

@@ -25,7 +25,7 @@ from zetcd.common.scalars import Index
 from zetcd.config import BackupConfig, Config, SnapshotConfig
 from zetcd.core.archive.hold import HOLD_NAME, Hold
 from zetcd.messages.state import ArchiveProgress
-from zetcd.runtime.files.archive_hold import read_hold, read_summary, waited_seconds
+from zetcd.runtime.files.archive_hold import read_hold, waited_seconds
 from zetcd.runtime.files.log_storage import LogStorage
 
 
@@ -69,9 +69,7 @@ class LogReleaser:
         self._options = options
         #: Log entries after this index are needed for a restart.
         self.kept_index: Index = 0
-        #: Entries up to this index are no longer retained for follower catch-up.
-        self._dropped: Index = 0
-        #: The same, for the entries that `zetcd.actors.log_replacement` deletes.
+        #: `zetcd.actors.log_replacement` deletes the entries up to this index, so they are not retained for catch-up.
         self._replaced: Index = 0
         self._raft_index: Index = 0
         #: The archiver's last reported progress, or None if there is no archive.
@@ -99,13 +97,8 @@ class LogReleaser:
         self._raft_index = index
         self.is_due = True
 
-    def drop(self, index: Index) -> None:
-        """Stop retaining the entries up to ``index`` for follower catch-up."""
-        self._dropped = index
-        self.is_due = True
-
     def set_replaced_index(self, index: Index) -> None:
-        """Like `drop`, but independent of a downgrade."""
+        """Stop retaining the entries up to ``index`` for follower catch-up."""
         self._replaced = index
         self.is_due = True
 
@@ -118,13 +111,6 @@ class LogReleaser:
         if self._hold is None or self.archive_lag is None:
             return None
         return ArchiveProgress(self._hold.archived, self.archive_lag)
-
-    def has_base(self, index: Index) -> bool:
-        """Return True if the archive has a base backup at or after ``index``, or if there is no archive."""
-        if self._hold is None:
-            return True
-        summary = read_summary(Path(self._options.archive_path).parent)
-        return summary is not None and summary.base_index >= index
 
     def poll_archive(self, now: float) -> None:
         """Poll the archiver's progress file, since the archiver does not send messages to this actor."""
@@ -150,12 +136,11 @@ class LogReleaser:
         """The index up to which log entries can currently be deleted."""
         storage = self._storage
         covered = min(storage.snapshot.index, self.kept_index)
-        dropped = max(self._dropped, self._replaced)
-        index = max(covered - self._options.catchup_entries, min(covered, dropped))
+        index = max(covered - self._options.catchup_entries, min(covered, self._replaced))
         index = self._cap_index(index, self._raft_index, self._options.held_bytes_max)
         if self._hold is None:
             return index
-        released = max(self._hold.released, min(self._hold.archived, dropped))
+        released = max(self._hold.released, min(self._hold.archived, self._replaced))
         return self._cap_index(index, released, self._options.unarchived_bytes_max)
 
     def _cap_index(self, index: Index, held_from: Index, bytes_max: int) -> Index:

@@ -53,7 +53,7 @@ from zetcd.messages.base import Message
 from zetcd.messages.codec import DECODE_ERRORS, UnionDecoder, encode
 from zetcd.messages.damage import Repairing
 from zetcd.messages.digest import DigestQuery, DigestResult
-from zetcd.messages.health import DowngradeProgress, NodeCondition
+from zetcd.messages.health import NodeCondition
 from zetcd.messages.node import (
     ActorGone,
     ChangeMember,
@@ -137,7 +137,6 @@ _Inbox = (
     | LeaderRequest
     | LeaderResponse
     | MemberTable
-    | DowngradeProgress
     | NameResolved
     | NodeCondition
     | Repairing
@@ -284,7 +283,6 @@ class RaftActor(Actor):
             Part(
                 handlers(
                     on(NodeCondition, health.set_condition),
-                    on(DowngradeProgress, health.set_downgrade),
                 )
             ),
             Part(

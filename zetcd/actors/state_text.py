@@ -59,7 +59,6 @@ def _raft(state: RaftActorState) -> _Facts:
 
 
 def _wal(state: WalActorState) -> _Facts:
-    yield "downgrade_index", state.downgrade_index
     yield "first_index", state.first_index
     yield "last_index", state.last_index
     yield "marked_index", state.marked_index

@@ -22,7 +22,6 @@ import structlog
 from zetcd.actors.actor import RAFT, SNAPSHOT, SUPERVISOR, Actor
 from zetcd.actors.commit_delay import CommitDelay
 from zetcd.actors.disk_pressure import DiskPressure
-from zetcd.actors.downgrade import LogFormat
 from zetcd.actors.log_release import DEFAULT_RELEASE, LogReleaser, ReleaseOptions
 from zetcd.actors.log_replacement import LogReplacement
 from zetcd.actors.parts import Part, Parts, handlers, ignored, on
@@ -31,6 +30,7 @@ from zetcd.actors.repair.unusable_log import UnusableLog, open_usable_log
 from zetcd.actors.run import ActorContext
 from zetcd.actors.state_text import facts_of
 from zetcd.common.scalars import Index, NodeID
+from zetcd.common.version import LOG_VERSION_CLUSTER
 from zetcd.config import Config, WalConfig
 from zetcd.config.rules import duration_text
 from zetcd.core.raft.membership import bootstrap_entries
@@ -234,7 +234,6 @@ class WalActor(Actor):
         self._storage = storage
         self._releaser = LogReleaser(storage, release)
         self._releaser.poll_archive(clock.now())
-        self._format = LogFormat(storage, self._releaser)
         self._replacement = LogReplacement(storage, self._releaser)
         self._repair = LogRepair(storage, self._releaser, clock.now())
         #: A checkpoint that will be marked as soon as the log reaches its index.
@@ -294,7 +293,7 @@ class WalActor(Actor):
                 on(LogRelease, lambda release: self._releaser.set_raft_index(release.index)),
                 on(ReplaceFiles, self._on_replace),
                 on(MemberTable, self._on_members),
-                on(ClusterVersion, self._format.set_version),
+                on(ClusterVersion, self._follow_version),
                 ignored(LeaderInfo),
                 ignored(ActorGone),
             )
@@ -463,7 +462,7 @@ class WalActor(Actor):
         self.is_running = False
 
     def _do_upkeep(self, now: float) -> None:
-        """Poll the archiver's progress, advance any repair or format change, and pace the background work."""
+        """Poll the archiver's progress, advance any repair, and pace the background work."""
         self._next_upkeep = now + _UPKEEP_SECONDS
         if problem := descriptor_problem():
             log_shortage("checking the log's files", problem)
@@ -471,12 +470,14 @@ class WalActor(Actor):
         self._releaser.poll_archive(now)
         storage = self._storage
         self._step_repair(now)
-        if progress := self._format.step():
-            self.mailbox.send(RAFT, progress)
         self._pressure.end_period()
         if storage.background is not None:
             storage.background.pause_seconds = self._pressure.pause_seconds
             storage.background.check_reserve()
+
+    def _follow_version(self, version: ClusterVersion) -> None:
+        if version.log_version >= LOG_VERSION_CLUSTER:
+            self._storage.upgrade()
 
     def _report_log_size(self) -> None:
         storage = self._storage
@@ -484,7 +485,7 @@ class WalActor(Actor):
             last_index=storage.last_index,
             marked_index=storage.snapshot.index,
             bytes_since_mark=storage.bytes_since_mark,
-            checkpoint_floor=max(self._format.checkpoint_floor, self._replacement.checkpoint_floor),
+            checkpoint_floor=self._replacement.checkpoint_floor,
             segments=storage.segment_ends(),
             pause_seconds=self._pressure.pause_seconds,
             repair_index=self._repair.needed_index,
@@ -591,7 +592,6 @@ class WalActor(Actor):
             first_index=self._storage.first_index,
             last_index=self._storage.last_index,
             marked_index=self._storage.snapshot.index,
-            downgrade_index=self._format.downgrade_index,
             archive=self._releaser.archive_progress(),
             damage=self._repair.damage,
             fsync_count=sum(self._fsync_seconds.counts),

@@ -242,7 +242,7 @@ _ROWS: Final = (
     _maintenance(cluster.SnapshotReadRequest, cluster.SnapshotReadResponse, is_for_learners=True),
     CallSpec(cluster.DowngradeRequest, cluster.DowngradeResponse, "/etcdserverpb.Maintenance/Downgrade",
         ("/v3/maintenance/downgrade",), shown=("action", "version")),
-    # Clients never send this request. A gateway proposes it in place of the one above.
+    # Clients never send this request. The leader proposes it to raise the cluster's version.
     CallSpec(cluster.ClusterVersionRequest, cluster.DowngradeResponse, shown=("log_version", "is_downgrade")),
     # A standby uses this call to pause its primary and take over. It is not available over the native protocol.
     CallSpec(standby.SwitchRequest, standby.SwitchResponse, "/zetcdpb.Standby/Switch", ("/v3/zetcd/switch",),

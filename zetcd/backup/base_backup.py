@@ -15,17 +15,15 @@ from zetcd.backup.points import RestorePoint
 from zetcd.backup.replay import ArchiveReplay, Progress
 from zetcd.backup.repository import StoredArchive
 from zetcd.backup.restore import replay_to_point
-from zetcd.common.keys.encryption import EncryptionKeys
 from zetcd.common.scalars import Revision
 from zetcd.config.tree import MAP_BYTES_MIN
-from zetcd.core.apply.tables import awaits_conversion, keep_only_key, load_encryption_keys
+from zetcd.core.apply.tables import keep_only_key, load_encryption_keys
 from zetcd.core.archive.cover import Contents
 from zetcd.offline.scratch import scratch_directory
 from zetcd.runtime.files.checkpoints import CheckpointFiles
 from zetcd.runtime.files.durable import OSFileSystem
 from zetcd.runtime.lmdb.backend import LmdbBackend
 from zetcd.runtime.lmdb.checkpoint import LmdbSource
-from zetcd.runtime.lmdb.defragmentation import DefragmentableStore
 from zetcd.runtime.lmdb.encoded_table import ENCRYPTED_TABLES, EncodedTable
 
 #: The maximum number of records and bytes to re-encrypt per transaction.
@@ -73,30 +71,10 @@ def write_base(
         if is_renewed:
             shutil.rmtree(store)
             store = compacted
-        convert_for_downgrade(store, keys)
         files = CheckpointFiles(OSFileSystem(), str(directory / "base"), archive.cluster_id)
         with closing(LmdbBackend(store, map_bytes=MAP_BYTES_MIN, keys=keys)) as backend:
             info = files.make(LmdbSource(backend, map_bytes=MAP_BYTES_MIN))
         return revision, archive.put_base(files, info.name)
-
-
-def convert_for_downgrade(directory: Path, keys: EncryptionKeys | None) -> None:
-    """Convert the store to the previous release's format if the replay ended during a downgrade.
-
-    Raises:
-        OSError: there is not enough disk space for a copy of the store.
-    """
-    backend = LmdbBackend(directory, map_bytes=MAP_BYTES_MIN, keys=keys)
-    with closing(DefragmentableStore(backend, directory, MAP_BYTES_MIN)) as store:
-        with store.read() as transaction:
-            if not awaits_conversion(transaction):
-                return
-        store.next_has_checksums = False
-        store.begin_defragmentation()
-        while (failure := store.defragment_step()) is None:
-            pass
-        if failure:
-            raise OSError(failure)
 
 
 def _use_one_key(replay: ArchiveReplay, progress: Progress) -> bool:

@@ -4,8 +4,8 @@ A base backup is a copy of one of the member's checkpoints, so no secret key is 
 written in these cases:
 
 * Restoring from the previous base backup would take too long. The member's latest checkpoint is used.
-* A scheduled backup is due, a segment has been lost, a restore would require a retired key, or a downgrade is being
-  prepared. A new checkpoint is requested from the member (`BaseSchedule.requested_index`).
+* A scheduled backup is due, a segment has been lost, or a restore would require a retired key. A new checkpoint is
+  requested from the member (`BaseSchedule.requested_index`).
 
 All of a cluster's archivers reach these conclusions together. Each therefore waits for a random time, lists the base
 backups, and skips its upload if a finished one serves the same reason. There is no lock, so uploads can still overlap.
@@ -282,8 +282,6 @@ class BaseSchedule:
         since = self._since
         if self.requested_index or not since.last:
             return ""
-        if self.newest_index < seen.downgrade_index:
-            return "downgrade"
         if since.is_broken:
             return "missing segment"
         needed = needed_keys(since.base_index, self._base_keys, self._periods, since.last)
@@ -319,7 +317,7 @@ class BaseSchedule:
         self.requested_index = index
         self._requested_at = now
         self._may_shrink = True
-        self._serving_index = max(self._since.base_index + 1, seen.downgrade_index)
+        self._serving_index = self._since.base_index + 1
         if reason == "keys":
             # Any of the entries archived so far may require the retired key.
             self._serving_index = index

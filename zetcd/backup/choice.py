@@ -52,8 +52,7 @@ def _time_of_end(archive: StoredArchive, contents: Contents, index: int) -> int:
 def choose(archive: StoredArchive, folders: Iterable[StoredArchive]) -> None:
     """Make a folder the default among ``folders``, which also ends any dispute between copies of a cluster."""
     others = _readable(each for each in folders if each.name != archive.name)
-    # 0.13.0 reads only the rank, and trusts it if no other folder has a later time.
-    wall_ms = max([time.time_ns() // 1_000_000, *(each.changed_ms for each in others)])
+    wall_ms = time.time_ns() // 1_000_000
     rank = next_rank([*archive.ranking(), *(each.ranked for each in others)], wall_ms)
     archive.records.put_choice(chosen_name(rank), ChoiceRecord(ends_of(others)))
 

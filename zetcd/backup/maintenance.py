@@ -311,7 +311,6 @@ class ArchiveMaintenance:
             retention=self._retention.flags if self._retention else "",
             failing=tuple(sorted(failing)),
             checkpoint_wanted=max(archiver.bases.requested_index, self._proof_index),
-            base_index=archiver.bases.newest_index,
         )
         write_summary(directory, summary)
 

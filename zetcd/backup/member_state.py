@@ -6,7 +6,6 @@ from pathlib import Path
 from typing import Final, NamedTuple
 
 from zetcd.backup.member_files import state_at_clean_stop
-from zetcd.common.scalars import Index
 from zetcd.config import Config
 from zetcd.core.archive.committed import ReportedCommit
 from zetcd.core.archive.timestamps import AppliedPosition
@@ -28,9 +27,6 @@ class MemberObservation(NamedTuple):
     #: The id of the disk key that the whole store is encrypted with. It is empty if no key is required, and None if the
     #: key is unknown or being changed.
     disk_key: str | None = None
-    #: During a downgrade, the previous release requires a base backup at or after this index. The value is 0 when no
-    #: downgrade is in progress.
-    downgrade_index: Index = 0
     #: The member's history id, or an empty string if unknown.
     history: str = ""
     #: The maximum time it takes for the member to learn of a commit. This is None unless the member is caught up with a
@@ -48,7 +44,6 @@ def observation_of(status: NodeStatus | None) -> MemberObservation:
     if status is None:
         return MemberObservation()
     raft = status.states.raft
-    wal = status.states.wal
     apply = status.states.apply
     encryption = None if apply is None else apply.encryption or EncryptionProgress()
     return MemberObservation(
@@ -56,7 +51,6 @@ def observation_of(status: NodeStatus | None) -> MemberObservation:
         None if apply is None else AppliedPosition(apply.applied, apply.revision),
         has_leader=raft is not None and raft.leader != 0,
         disk_key=encryption.key if encryption and encryption.is_done else None,
-        downgrade_index=0 if wal is None else wal.downgrade_index,
         history=status.verdict.history if status.verdict else "",
     )
 

@@ -30,14 +30,10 @@ LOG_VERSION_DIGEST: Final = 4
 LOG_VERSION_STANDBY: Final = 4
 #: The highest log version that this release supports.
 LOG_VERSION: Final = 4
-#: The oldest release that may be a peer. It is the first whose frames have a checksum.
+#: The only earlier release that supports a rolling upgrade and a rollback. It has the same `LOG_VERSION`.
+PREVIOUS_RELEASE: Final = "0.14"
+#: Members refuse the peers before this release, whose frames lack a checksum. Frames do not tell later ones apart.
 PEER_RELEASE_MIN: Final = "0.13.0"
-#: The log version that a cluster uses after a downgrade.
-LOG_VERSION_PREVIOUS: Final = 3
-#: Earlier releases that use the same `LOG_VERSION`. A rollback to them has nothing to prepare.
-SAME_FORMATS: Final = tuple(f"0.{minor}" for minor in range(4, 15))
-#: The previous release, if it has `LOG_VERSION_PREVIOUS`, so that a rollback to it must be prepared.
-PREVIOUS_FORMATS: Final[tuple[str, ...]] = ()
 #: The release that introduced each log version.
 _FIRST_RELEASES: Final = ("0.1.0", "0.2.0", "0.2.0", "0.3.0", "0.4.0")
 _RELEASE: Final = re.compile(r"\d[\w.+-]{0,31}", re.ASCII)

@@ -254,18 +254,18 @@ class DowngradeAction(IntEnum):
 
 
 class DowngradeRequest(Message, frozen=True, tag=44):
-    """Validates, enables or cancels a downgrade to the previous release."""
+    """Checks the target of a rollback. No action changes anything, because a rollback needs no preparation."""
 
     action: DowngradeAction = DowngradeAction.VALIDATE
-    #: The version of the previous zetcd release, such as "0.12". This field is not required for the CANCEL action.
+    #: The version of the previous zetcd release, such as "0.14". This field is not required for the CANCEL action.
     version: str = ""
 
 
 class DowngradeResponse(Message, frozen=True, tag=108):
-    """The response to `DowngradeRequest`. Check the health verdict to see when members are ready to downgrade."""
+    """The response to `DowngradeRequest`."""
 
     header: ResponseHeader
-    #: Whether the members are preparing for a downgrade or have finished preparing for it.
+    #: Always False.
     is_enabled: bool = False
 
 
@@ -290,10 +290,10 @@ class ClusterVersion(Message, frozen=True, tag=198):
     #: A `zetcd.common.version.LOG_VERSION` value, or 0 if the cluster's version has not been set yet, in which case the
     #: 0.3.0 formats are used.
     log_version: int = 0
-    #: Whether the cluster's version has been lowered to match the previous release.
+    #: Whether the cluster's version was lowered for a rollback, which only releases up to 0.12.0 could do.
     is_downgrade: bool = False
-    #: The index of the log entry that set the version. During a downgrade, this is the last entry that the previous
-    #: release is unable to apply.
+    #: The index of the log entry that set the version. During a downgrade, this is the last entry that its target
+    #: is unable to apply.
     index: Index = 0
     term: Term = 0
 

@@ -272,15 +272,6 @@ class NodeCondition(Message, frozen=True, tag=253):
     has_changed_file: bool = False
 
 
-class DowngradeProgress(Message, frozen=True, tag=199):
-    """wal → raft, periodically: reports this member's progress in preparing for a downgrade."""
-
-    #: The `ClusterVersion.index` that identifies the downgrade.
-    index: Index
-    #: A human-readable description of what the member is still waiting for, or empty if it is ready.
-    waits_for: str
-
-
 class Follower(Message, frozen=True):
     """The leader's view of a follower."""
 
@@ -366,8 +357,8 @@ class MemberReport(Message, frozen=True):
     #: ``serves_from`` and ``contradiction`` have the same meaning as in `LeaderInfo`.
     serves_from: Index | None = 0
     contradiction: str = ""
-    #: The member's progress in preparing for a downgrade, or None if it is not aware of any downgrade.
-    downgrade: DowngradeProgress | None = None
+    #: Unused. The previous release reports a stored downgrade in this position.
+    downgrade: tuple[int, Index, str] | None = None
     #: Whether the member's store is too far behind the cluster to serve clients (`zetcd.health.aside`).
     is_lagging: bool = False
     #: The time at which the report was sent, or None if the member is still starting.

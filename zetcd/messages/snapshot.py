@@ -23,7 +23,7 @@ class LogSize(Message, frozen=True, tag=220):
     marked_index: Index
     #: The number of bytes in the log after ``marked_index``.
     bytes_since_mark: int
-    #: A downgrade or `ReplaceFiles` requires a checkpoint at or after this index, and the deletion of all earlier ones.
+    #: `ReplaceFiles` requires a checkpoint at or after this index, and the deletion of all earlier ones.
     #: Otherwise, the value is 0.
     checkpoint_floor: Index = 0
     #: The name and current write offset of each log segment.

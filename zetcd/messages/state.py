@@ -51,8 +51,7 @@ class WalActorState(msgspec.Struct, frozen=True, tag="wal"):
     last_index: Index = 0
     #: The index of the latest checkpoint recorded in the log.
     marked_index: Index = 0
-    #: During a downgrade, the lowest index at which a base backup is usable by the previous release. At other times,
-    #: the value is 0.
+    #: Always 0.
     downgrade_index: Index = 0
     #: The archiving progress, or None if the member is not retaining its log for archiving.
     archive: ArchiveProgress | None = None

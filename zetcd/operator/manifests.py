@@ -21,7 +21,7 @@ from zetcd.operator.names import (
     key_of,
 )
 from zetcd.operator.placement import placement_of
-from zetcd.operator.spec import Backup, Json, SecretName, Spec, Template, release_of
+from zetcd.operator.spec import Backup, Json, SecretName, Spec, Template
 from zetcd.operator.world import ARCHIVE_CHECK, Claim
 
 #: The fields of `Claim` that are stored as annotations.
@@ -70,39 +70,8 @@ _RESTORE_ONCE: Final = (
 )
 #: A wrapper script that then tells the archiver to make the new cluster's folder the archive's default.
 _TAKE_OVER: Final = f'"$@" && zetcd backup take-over --data-dir={paths.DATA_PATH}'
-#: The first release that has ``zetcd backup folders`` and ``zetcd backup take-over``.
-_RECORDS_CHOICES: Final = (0, 14)
 #: The kubelet truncates a longer termination message.
 _MESSAGE_BYTES_MAX: Final = 4096
-#: Stands in for ``zetcd backup folders`` in older images, and finds no default. Its arguments are the archive's
-#: location and the file to write.
-OLDER_FOLDERS: Final = f"""\
-import json, os, subprocess, sys
-_, place, result = sys.argv
-if "://" not in place:
-    os.makedirs(place, exist_ok=True)
-os.environ["ZETCD_BACKUP_WRITE_CHECK"] = "1"
-listed = subprocess.run(["zetcd", "backup", "list", "--json", place], stdout=subprocess.PIPE)
-if listed.returncode:
-    sys.exit(listed.returncode)
-folders = []
-for each in json.loads(listed.stdout):
-    parts = each["restorable"]
-    if each["bases"] or parts or each["damage"]:
-        starts = [each.get("began_time"), *(part["first_time"] for part in parts)]
-        folders.append(dict(
-            name=each["name"], cluster_id=each["cluster_id"], history_id=each["history_id"],
-            last_entry=0, last_revision=0, began_time=min(filter(None, starts), default=""),
-            last_time=max([part["last_time"] for part in parts], default=""),
-        ))
-folders.sort(key=lambda each: each["last_time"])
-report = dict(default="", reason="unchosen", chosen="", omitted=0, folders=folders)
-while len(json.dumps(report)) >= {_MESSAGE_BYTES_MAX}:
-    del folders[0]
-    report["omitted"] += 1
-with open(result, "w") as file:
-    json.dump(report, file)
-"""
 
 
 class Owner(NamedTuple):
@@ -249,8 +218,7 @@ def job_pod(owner: Owner, order: CreateJob) -> Json:
         f"--initial-cluster-token={order.claim.incarnation}",
         *_revision_flags(order),
     ]
-    can_take_over = backup and release_of(order.template.version) >= _RECORDS_CHOICES
-    replacing = ["sh", "-c", _TAKE_OVER, "sh"] if can_take_over and order.replaces else []
+    replacing = ["sh", "-c", _TAKE_OVER, "sh"] if backup and order.replaces else []
     once = ["sh", "-c", _RESTORE_ONCE, "sh", *replacing]
     if source.survivor:
         command = [
@@ -292,7 +260,7 @@ def _forcing_flags(order: CreateJob) -> list[str]:
     flags = [] if bump is None else [f"--bump-revision={bump}"]
     if order.above and bump != 0:
         flags.append(f"--above-revision={order.above}")
-    if order.restore.accept_old_leases and release_of(order.template.version) >= (0, 14):
+    if order.restore.accept_old_leases:
         flags.append("--accept-old-leases")
     return flags
 
@@ -304,12 +272,8 @@ def check_pod(owner: Owner, order: CreateCheck) -> Json:
     pod = _Pod(owner, order.template, Claim(name="", member="", incarnation=order.incarnation))
     place = pod.mounted_path(backup.to, backup.claim)
     pod.configure_backup(None, backup)
-    result = "/dev/termination-log"
-    if release_of(order.template.version) >= _RECORDS_CHOICES:
-        command = ["zetcd", "backup", "folders", place, "--json", "--write-check", "--missing-ok"]
-        command += [f"--output={result}", f"--bytes-max={_MESSAGE_BYTES_MAX}"]
-    else:
-        command = ["python3", "-I", "-c", OLDER_FOLDERS, place, result]
+    command = ["zetcd", "backup", "folders", place, "--json", "--write-check", "--missing-ok"]
+    command += ["--output=/dev/termination-log", f"--bytes-max={_MESSAGE_BYTES_MAX}"]
     job = pod.container(MAIN_CONTAINER, command, backup.credentials)
     return pod.job(owner.names.check, ARCHIVE_CHECK, job)
 

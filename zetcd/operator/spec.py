@@ -24,8 +24,8 @@ Json = dict[str, Any]
 
 _QUOTA_MAX: Final = 8 << 30
 
-#: The oldest release that accepts the settings and flags that the operator passes.
-_OLDEST_RELEASE: Final = (0, 5)
+#: The oldest release that has the commands, flags and settings that the operator uses.
+OLDEST_VERSION: Final = "0.14.0"
 
 
 class SpecPart(msgspec.Struct, frozen=True, rename="camel", omit_defaults=True):
@@ -293,12 +293,12 @@ def skips_releases(old: str, new: str) -> bool:
 
 
 def problem_of_version(spec: Spec) -> str:
-    """Return the reason that the operator cannot start members of the spec's version, or "" if it can."""
-    if spec.hibernated or release_of(spec.version) >= _OLDEST_RELEASE:
+    """Return the reason that a new spec's version is refused, or "". An accepted spec keeps running."""
+    if spec.hibernated or release_of(spec.version) >= release_of(OLDEST_VERSION):
         return ""
     return (
-        f"version {spec.version} is too old; use 0.5.0 or later. To upgrade a cluster of that version, set "
-        "spec.hibernated to true, and change the version once its pods have stopped"
+        f"version {spec.version} is too old; set spec.version to {OLDEST_VERSION} or later. To skip a release, "
+        "first set spec.hibernated to true, and change the version once the pods have stopped"
     )
 
 

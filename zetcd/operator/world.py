@@ -13,7 +13,7 @@ from zetcd.core.archive.choice import FolderReport
 from zetcd.health import Verdict
 from zetcd.messages.cluster import AlarmMember, Member
 from zetcd.operator.names import Names
-from zetcd.operator.spec import Json, Spec, SpecPart, Template
+from zetcd.operator.spec import OLDEST_VERSION, Json, Spec, SpecPart, Template
 
 #: The job id used for the archive check. It never collides with a restore id.
 ARCHIVE_CHECK: Final = "Check"
@@ -289,8 +289,8 @@ class ObservedState(Struct, frozen=True, kw_only=True):
     uid: str
     spec: Spec
     waits: Timeouts = Timeouts()
-    #: The oldest version that may restore. Earlier ones do not raise the revision above all that clients have seen.
-    oldest_restoring: str = "0.13.0"
+    #: The oldest version that may restore, even if an earlier operator has accepted the spec.
+    oldest_restoring: str = OLDEST_VERSION
     is_deleted: bool = False
     #: The reason that zetcd's configuration check or the API server rejected the new spec, if any.
     refusal: SpecRefusal | None = None

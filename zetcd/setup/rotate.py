@@ -9,16 +9,14 @@ from __future__ import annotations
 
 import shlex
 import time
-from collections.abc import Iterable, Sequence
+from collections.abc import Sequence
 from pathlib import Path
 from typing import Final
 
-from msgspec import UNSET
 from msgspec.structs import replace
 
 from zetcd.backup import catalog
 from zetcd.client import Client
-from zetcd.common.version import minor_of
 from zetcd.config import Config, load_config
 from zetcd.errors import ExitCode
 from zetcd.messages.cluster import Member
@@ -140,7 +138,6 @@ def rotate(host: Host, stage: Stage, secret_file: Path | None) -> None:
     with admin.connect_as_root(secret) as client:
         members = client.member_list().members
         _require_others_healthy(client, config)
-        wanted = among_releases(wanted, (each.version for each in client.health().members))
     if stage is Stage.SWITCH:
         require_new_ca_trusted(wanted, members)
     elif stage is Stage.FINISH:
@@ -170,12 +167,6 @@ def at_stage(secret: ClusterSecret, stage: Stage, now: float) -> ClusterSecret:
         due = next_stage_secret(secret, now).stage.name.lower()
         raise SetupError(f"the next step on this machine is: zetcd rotate {due}", ExitCode.USAGE)
     return result
-
-
-def among_releases(secret: ClusterSecret, versions: Iterable[str]) -> ClusterSecret:
-    """Return the secret without its promise of new keys if a member runs a release that keeps the old ones."""
-    keeps_keys = any(each < (0, 9) for each in map(minor_of, versions) if each)
-    return replace(secret, has_new_keys=UNSET) if keeps_keys else secret
 
 
 def _adopt_secret(secret: ClusterSecret, file: Path) -> ClusterSecret:

@@ -144,14 +144,7 @@ def _reached(
     status: StandbyStatus, asked: Revision, report: PrintLine, *, is_timed: bool
 ) -> Revision:
     """Return the revision that the promotion has reached, and warn if clients could see it fall."""
-    least = status.record.revision + FORCED_REVISIONS
-    if status.revision < asked:
-        report(
-            f"This member runs an earlier release, so the revision has only risen to {least}. If the source was ever "
-            "recovered, clients have seen higher revisions. Restart them."
-        )
-        return least
-    raised = max(asked, least)
+    raised = max(asked, status.record.revision + FORCED_REVISIONS)
     if is_timed and raised > clock_floor(time() + 1):
         report(
             f"Revision {raised} is ahead of this machine's clock. If you recover an older copy before the clock has "

@@ -50,7 +50,7 @@ spec:
                   message: "a restore cannot be changed: write a new restore.id"
               properties:
                 version:
-                  description: The version of zetcd, 0.5.0 or later. A restore needs 0.13.0 or later. A change by one minor version triggers a rolling restart. To skip versions, hibernate the cluster first.
+                  description: The version of zetcd, 0.14.0 or later. A change by one minor version triggers a rolling restart. To skip versions, hibernate the cluster first.
                   type: string
                   maxLength: 64
                   x-kubernetes-validations:

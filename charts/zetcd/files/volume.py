@@ -24,7 +24,6 @@ import time
 from pathlib import Path
 from typing import NamedTuple
 
-from zetcd import __version__
 from zetcd.common.presence import exists, is_dir
 from zetcd.config.membership_id import cluster_id_of, member_id_of
 
@@ -78,80 +77,24 @@ class Restored(NamedTuple):
     cluster_id: str
 
 
-class Commands:
-    """Runs the image's commands."""
+def take_over(url, cluster_id, folder):
+    """Have the archiver make the restored cluster's folder the default, unless that could displace another release.
 
-    def folders(self, url, cluster_id=""):
-        """Return an archive's folders, and the name of the default among those of a cluster id, if there is one."""
-        options = ("--missing-ok", "--write-check", f"--cluster={cluster_id}")
-        report = json_of("zetcd", "backup", "folders", url, "--json", *options)
-        return report["folders"], report["default"]
-
-    def restore(self, command):
-        result = json.loads(run([*command, "--json"], stdout=subprocess.PIPE))
-        return Restored(" ".join(result["options"]), result["folder"], result["cluster_id"])
-
-    def take_over(self, url, cluster_id, folder):
-        """Have the archiver make the restored cluster's folder the default, unless that could displace another release.
-
-        A release with another name has another cluster id. This release may be a drill, and the other production.
-        """
-        if not folder.startswith(cluster_id):
-            listing = ("zetcd", "backup", "folders", url, "--json", "--missing-ok")
-            try:
-                folders = json_of(*listing, timeout=LISTING_SECONDS)["folders"]
-            except (Unreadable, subprocess.TimeoutExpired) as error:
-                say(f"The default folder of {url} is left as it is: {error}")
-                return
-            if any(each["cluster_id"] != cluster_id for each in folders):
-                return
-        run(["zetcd", "backup", "take-over"])
-
-
-class CommandsOf013:
-    """Does the same in the image of 0.13.0, which records no choice and describes a restore only in words."""
-
-    def folders(self, url, cluster_id=""):
+    A release with another name has another cluster id. This release may be a drill, and the other production.
+    """
+    if not folder.startswith(cluster_id):
         try:
-            if url.startswith("/") and not exists(Path(url)):
-                return [], ""
-        except OSError as error:
-            raise Unreadable(error) from error
-        folders = []
-        for each in json_of("zetcd", "backup", "list", url, "--json", "--write-check"):
-            if ends := each["restorable"]:
-                revision = max(ends[-1]["first_revision"], ends[-1]["last_revision"])
-                folders.append(
-                    each | {"last_revision": revision, "last_entry": ends[-1]["last_entry"]}
-                )
-            elif each["bases"] or each["pieces"]:
-                folders.append(each | {"last_revision": 0, "last_entry": 0})
-        for each in folders:
-            each["name"] = f"{each['cluster_id']}-{each['name'].partition('-')[2]:0>16}"
-        # That release takes the last folder of a cluster id.
-        own = [each["name"] for each in folders if each["cluster_id"] == cluster_id]
-        return folders, own[-1] if own else ""
-
-    def restore(self, command):
-        text = ""
-        with subprocess.Popen(
-            [*command, DATA_DIR], stdout=subprocess.PIPE, stderr=subprocess.STDOUT, text=True
-        ) as process:
-            for line in process.stdout:
-                say(line.rstrip())
-                text += line
-        if process.returncode:
-            sys.exit(process.returncode)
-        point, new = POINT.search(text), re.search(r"of the new cluster ([0-9a-f]+)", text)
-        # A single member is told neither the point nor the folder.
-        folder = point[0].split()[1] if point else ""
-        return Restored(point[0] if point else "", folder, f"{new[1]:0>16}")
-
-    def take_over(self, url, cluster_id, folder):
-        pass
+            folders = list_folders(url, timeout=LISTING_SECONDS)["folders"]
+        except (Unreadable, subprocess.TimeoutExpired) as error:
+            say(f"The default folder of {url} is left as it is: {error}")
+            return
+        if any(each["cluster_id"] != cluster_id for each in folders):
+            return
+    run(["zetcd", "backup", "take-over"])
 
 
-def json_of(*command, timeout=None):
+def list_folders(url, *options, timeout=None):
+    command = ["zetcd", "backup", "folders", url, "--json", "--missing-ok", *options]
     done = subprocess.run(command, capture_output=True, text=True, check=False, timeout=timeout)
     if done.returncode:
         raise Unreadable(done.stderr.strip() or f"exit code {done.returncode}")
@@ -187,7 +130,6 @@ class Volume:
     def __init__(self, pod, plan):
         self.pod, self.plan, self.members = pod, plan, plan["members"]
         self.others = [address for name, address in self.members.items() if name != pod]
-        self.commands = CommandsOf013() if __version__.startswith("0.13.") else Commands()
 
     def leave_if_served(self):
         if any(ask(each, "/readyz")[0] == 200 for each in self.others):
@@ -224,7 +166,7 @@ class Volume:
             )
             folder = restore(command).folder
         if self.plan["archive"]:
-            self.commands.take_over(self.plan["archive"], new_cluster_id(command), folder)
+            take_over(self.plan["archive"], new_cluster_id(command), folder)
         self.leave_if_served()
         # Rename the directory last, so that an interrupted restore is not mistaken for valid data.
         Path("restoring").rename("data")
@@ -272,10 +214,7 @@ class Volume:
         }
         # Only the default has to be accepted. If there is none, any folder may have the later data.
         later = {default: own[default]} if default in own else own
-        wanted = (restored.folder or option(command, "cluster")).lower().lstrip("0")
-        is_latest = (
-            is_same_archive and len(later) == 1 and min(later).lstrip("0").startswith(wanted)
-        )
+        is_latest = is_same_archive and list(later) == [restored.folder]
         if is_latest or set(later.values()) <= set(accepted):
             return ""
         latest = (
@@ -293,13 +232,15 @@ class Volume:
 
         If a founder is still waiting for this member, its folder has revision 1, and only one entry per member.
         """
-        folders, default = self.commands.folders(self.plan["archive"], cluster_id)
+        report = list_folders(self.plan["archive"], "--write-check", f"--cluster={cluster_id}")
         count = len(self.members)
-        return [e for e in folders if e["last_revision"] != 1 or e["last_entry"] > count], default
+        used = [e for e in report["folders"] if e["last_revision"] != 1 or e["last_entry"] > count]
+        return used, report["default"]
 
     def restore(self, point, command):
         remove("restoring")
-        restored = self.commands.restore(at(point, command))
+        result = json.loads(run([*at(point, command), "--json"], stdout=subprocess.PIPE))
+        restored = Restored(" ".join(result["options"]), result["folder"], result["cluster_id"])
         say(f"The archive has been restored into a member of the cluster {restored.cluster_id}.")
         return restored
 

@@ -5,8 +5,8 @@
 {{- if not (regexMatch "^[a-z][-a-z0-9]{0,39}$" (include "zetcd.name" .)) }}
   {{- fail (printf "the name %q must begin with a letter, and have at most 40 letters, digits and hyphens: change the release's name, or set fullnameOverride" (include "zetcd.name" .)) }}
 {{- end }}
-{{- if include "zetcd.isOlder" (list (include "zetcd.image" .) "0.13") }}
-  {{- fail (printf "image.tag is %s, but this chart runs and restores only 0.13.0 and later. Set image.tag to 0.13.0, or use the chart of that release" $v.image.tag) }}
+{{- if include "zetcd.isOlder" (list (include "zetcd.image" .) "0.14") }}
+  {{- fail (printf "image.tag is %s, but this chart runs and restores only 0.14.0 and later. Set image.tag to 0.14.0, or use the chart of that release" $v.image.tag) }}
 {{- end }}
 {{- $least := include "zetcd.quotaMebibytes" . | mul 5 }}
 {{- if gt $least (include "zetcd.mebibytes" $v.storage.size | int64) }}
@@ -60,27 +60,29 @@
 {{- end }}
 {{- end }}
 
-{{/* Members of 0.14.0 refuse peers older than 0.13.0. Takes (list $ statefulSet). */}}
+{{/* A rolling upgrade must not skip a release. Takes (list $ statefulSet). */}}
 {{- define "zetcd.checkPeers" -}}
 {{- $ := first . }}
 {{- $set := last . }}
 {{- $image := include "zetcd.image" $ }}
+{{- $oldest := include "zetcd.isOlder" (list $image "0.15") | empty | ternary "0.14" "0.13" }}
 {{- /* Pods are looked up only if one may be old, so that other upgrades need no right to read them. */}}
 {{- $isRolling := ne (dig "status" "currentRevision" "" $set) (dig "status" "updateRevision" "" $set) }}
-{{- $mayBeOld := or $isRolling (include "zetcd.oldImageIn" $set.spec.template) }}
-{{- if and $mayBeOld (gt (int $.Values.replicas) 1) (include "zetcd.releaseOf" $image) (not (include "zetcd.isOlder" (list $image "0.14"))) }}
+{{- $mayBeOld := or $isRolling (include "zetcd.oldImageIn" (list $set.spec.template $oldest)) }}
+{{- if and $mayBeOld (gt (int $.Values.replicas) 1) (include "zetcd.releaseOf" $image) }}
   {{- range $pod := include "zetcd.members" $ | splitList " " }}
-    {{- with lookup "v1" "Pod" $.Release.Namespace $pod | include "zetcd.oldImageIn" }}
-      {{- fail (printf "%s runs %s, which %s refuses as a peer. Upgrade with image.tag: 0.13.0 first, and wait for that rollout. Or stop all members, and upgrade once their pods are gone: kubectl -n %s scale statefulset %s --replicas=0" $pod . $image $.Release.Namespace $set.metadata.name) }}
+    {{- with include "zetcd.oldImageIn" (list (lookup "v1" "Pod" $.Release.Namespace $pod) $oldest) }}
+      {{- fail (printf "%s runs %s, but a rolling upgrade to %s must start from %s.0. From 0.13.0, upgrade with image.tag: 0.14.0 first, and wait for that rollout. From any release, you can stop all members, and upgrade once their pods are gone: kubectl -n %s scale statefulset %s --replicas=0" $pod . $image $oldest $.Release.Namespace $set.metadata.name) }}
     {{- end }}
   {{- end }}
 {{- end }}
 {{- end }}
 
-{{/* The member's image in a pod or a pod template, if it is older than 0.13.0. */}}
+{{/* Takes (list pod release). The member's image in a pod or a pod template, if it is older than the release. */}}
 {{- define "zetcd.oldImageIn" -}}
-{{- range dig "spec" "containers" list . }}
-  {{- if and (eq .name "zetcd") (include "zetcd.isOlder" (list .image "0.13")) }}{{ .image }}{{ end }}
+{{- $release := last . }}
+{{- range dig "spec" "containers" list (first .) }}
+  {{- if and (eq .name "zetcd") (include "zetcd.isOlder" (list .image $release)) }}{{ .image }}{{ end }}
 {{- end }}
 {{- end }}
 

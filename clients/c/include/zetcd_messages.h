@@ -1413,25 +1413,22 @@ struct zetcd_move_leader_response {
     zetcd_response_header header;
 };
 
-/** Prepares the cluster for a rollback to the previous release, or cancels the preparation. */
+/**
+ * Checks the target of a rollback. No action changes anything, because a rollback to the previous
+ * release needs no preparation.
+ */
 struct zetcd_downgrade_request {
     /** The operation to perform. A zetcd_downgrade_action. */
     int64_t action;
-    /** The previous zetcd release to downgrade to, such as 0.12. Not required for CANCEL. */
+    /** The previous zetcd release to downgrade to, such as 0.14. Not required for CANCEL. */
     zetcd_bytes version;
 };
 
-/**
- * The response to a DowngradeRequest. Check the health verdict to find out when the members are
- * ready to be rolled back.
- */
+/** The response to a DowngradeRequest. */
 struct zetcd_downgrade_response {
     /** The response header. */
     zetcd_response_header header;
-    /**
-     * Whether a downgrade is enabled, meaning that the members are preparing for a rollback or are
-     * ready for one.
-     */
+    /** Always false. */
     bool is_enabled;
 };
 
@@ -1930,7 +1927,10 @@ ZETCD_CALL(member_remove, ZETCD_MEMBER_REMOVE_REQUEST)
 ZETCD_CALL(member_update, ZETCD_MEMBER_UPDATE_REQUEST)
 /** Promotes a learner to a voting member. The learner must have caught up with the leader. */
 ZETCD_CALL(member_promote, ZETCD_MEMBER_PROMOTE_REQUEST)
-/** Prepares the cluster for a rollback to the previous release, or cancels the preparation. */
+/**
+ * Checks the target of a rollback. No action changes anything, because a rollback to the previous
+ * release needs no preparation.
+ */
 ZETCD_CALL(downgrade, ZETCD_DOWNGRADE_REQUEST)
 /**
  * Shrinks the responding member's store by removing its free pages. The member continues to serve

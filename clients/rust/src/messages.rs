@@ -464,19 +464,19 @@ messages! {
         prev_kvs: Vec<KeyValue> = Default::default(),
     }
 
-    /// Prepares the cluster for a rollback to the previous release, or cancels the preparation.
+    /// Checks the target of a rollback. No action changes anything, because a rollback to the previous release needs no preparation.
     DowngradeRequest = 44 {
         /// The operation to perform.
         action: DowngradeAction = Default::default(),
-        /// The previous zetcd release to downgrade to, such as 0.12. Not required for CANCEL.
+        /// The previous zetcd release to downgrade to, such as 0.14. Not required for CANCEL.
         version: String = Default::default(),
     }
 
-    /// The response to a DowngradeRequest. Check the health verdict to find out when the members are ready to be rolled back.
+    /// The response to a DowngradeRequest.
     DowngradeResponse = 108 {
         /// The response header.
         header: ResponseHeader,
-        /// Whether a downgrade is enabled, meaning that the members are preparing for a rollback or are ready for one.
+        /// Always false.
         is_enabled: bool = false,
     }
 

@@ -60,7 +60,6 @@ def test_operator_and_members_go_up_back_and_up_again(main, namespace, image, pr
 
     def upgrade_and_roll_back():
         change_members(__version__, image)
-        main.zetcdctl("downgrade", "enable", PREVIOUS_RELEASE.rpartition(".")[0])
         change_members(PREVIOUS_RELEASE, previous.image)
 
     namespace.apply(archive_claim())

@@ -183,12 +183,6 @@ def set_version_back(run):
     run.edit(version="0.3.0")
 
 
-def prepare_roll_back(run):
-    history = _whole(run)
-    history.needs_version, history.is_downgrade_ready = "", True
-    run.model.elect()
-
-
 def undo(run):
     require(run.status.get("keptVolumes"), "there is nothing to undo")
     run.type_command(run.status["keptVolumes"][0]["command"])

@@ -154,9 +154,6 @@ class Run:
             self._restore_the_newest()
         elif "no node is available" in text and self.model.spec.spread.hosts == "Required":
             self.edit(spread=Spread(hosts="Preferred"))
-        elif "downgrade enable" in text and self.random.random() < 0.5:
-            with suppress(Refused):
-                faults.prepare_roll_back(self)
         elif needed := re.search(r"Set spec.version to (\d+\.\d+\.\d+)", text):
             self.edit(version=needed[1])
             self.required_version = needed[1]

@@ -13,7 +13,6 @@ from zetcd.messages.cluster import AlarmMember, Member
 from zetcd.messages.damage import RepairCondition
 from zetcd.messages.health import (
     ClusterView,
-    DowngradeProgress,
     Follower,
     MemberReport,
     NodeCondition,
@@ -54,8 +53,6 @@ class History:
     versions: dict[int, str] = field(default_factory=dict)
     #: The oldest release that can read the data that this cluster writes.
     needs_version: str = ""
-    #: Whether a rollback has been prepared but no member has been rolled back yet.
-    is_downgrade_ready: bool = False
     #: The name of the Secret that contains the root password, or empty if authentication is disabled.
     root_secret: str = ""
 
@@ -124,9 +121,7 @@ def advance(history: History, connected: list[Process]) -> None:
 
 def _agree_on_formats(history: History, processes: list[Process]) -> None:
     versions = (history.versions.get(each, "0.0") for each in history.members)
-    if any(release_of(each) < release_of(NEW_FORMATS) for each in versions):
-        history.is_downgrade_ready = False
-    elif not history.is_downgrade_ready:
+    if all(release_of(each) >= release_of(NEW_FORMATS) for each in versions):
         history.needs_version = NEW_FORMATS
     for each in processes:
         each.disk.needs_version = history.needs_version
@@ -163,7 +158,6 @@ def verdict_of(process: Process, connected: list[Process], now: float):
             ),
             followers=followers if each.disk.member_id == history.leader else (),
             history=history.id,
-            downgrade=DowngradeProgress(1, "") if history.is_downgrade_ready else None,
         )
 
     others = tuple(report(each) for each in peers.values() if each is not process)

@@ -47,11 +47,10 @@ class Member:
 
     def __init__(self, directory: Path, keys: ArchiveKeys) -> None:
         self.log, self.store = History(directory), Listed(directory.parent / "archive")
-        self.downgrade_index = 0
         self.archiver = Archiver(
             self.log.paths,
             StoredArchive(self.store, CLUSTER, keys),
-            lambda: self.log.seen()._replace(downgrade_index=self.downgrade_index),
+            self.log.seen,
             seconds_max=0.0,
             waits_for_bases=False,
             base_seconds=DAY,
@@ -144,13 +143,11 @@ def make_due(members: list[Member], reason: str, tmp_path: Path) -> None:
         each.bases.refresh(archive.sizes())
         if reason == "keys":
             each.archive.keys = keys
-        if reason == "downgrade":
-            each.downgrade_index = each.log.storage.last_index
     assert uploads(members, 100) == [0, 0, 0]
     assert all(each.bases.requested_index for each in members)
 
 
-@pytest.mark.parametrize("reason", ["gap", "keys", "downgrade"])
+@pytest.mark.parametrize("reason", ["gap", "keys"])
 def test_one_base_backup_serves_everyones_urgent_reason(members, reason, tmp_path) -> None:
     make_due(members, reason, tmp_path)
     assert uploads(members, 101) == [1, 0, 0]
@@ -162,7 +159,7 @@ def test_one_base_backup_serves_everyones_urgent_reason(members, reason, tmp_pat
 
 @pytest.mark.slow
 @pytest.mark.parametrize("flaw", ["too early", "unfinished", "other recipient", "other disk key"])
-@pytest.mark.parametrize("reason", ["gap", "keys", "downgrade"])
+@pytest.mark.parametrize("reason", ["gap", "keys"])
 def test_a_base_backup_that_does_not_serve_is_ignored(members, reason, flaw, tmp_path) -> None:
     make_due(members, reason, tmp_path)
     archive, files = members[-1].archive, members[-1].log.checkpoints

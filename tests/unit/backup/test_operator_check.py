@@ -6,7 +6,7 @@ from pathlib import Path
 
 import pytest
 
-from tests.compatibility.record import RELEASES
+from tests.compatibility.record import PREVIOUS_RELEASE, RELEASES
 from tests.compatibility.released import environment_of, is_in_history
 from tests.unit.backup.archives import days_of, in_folder
 from tests.unit.backup.history import CLUSTER
@@ -39,7 +39,7 @@ def checked(tmp_path, backup, release):
     return facts.pod_of(stored(pod, containerStatuses=[status]))
 
 
-@pytest.mark.parametrize("release", [__version__, "0.13.0"])
+@pytest.mark.parametrize("release", [__version__, PREVIOUS_RELEASE])
 def test_it_tells_an_empty_archive_from_a_full_one_and_from_one_that_cannot_be_read(
     history, tmp_path, release
 ):

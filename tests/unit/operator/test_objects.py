@@ -180,33 +180,29 @@ def test_a_restore_job_is_a_recovery_unless_it_is_a_planned_move(source, bump, f
     assert [each for each in words if each.startswith(("--above", "--bump", "--mark"))] == flags
 
 
-@pytest.mark.parametrize(
-    ("version", "accepts", "has_flag"),
-    [("0.14.0", True, True), ("0.14.0", False, False), ("0.13.0", True, False)],
-)
-def test_a_survivor_keeps_old_leases_only_on_request(version, accepts, has_flag):
+@pytest.mark.parametrize("accepts", [True, False])
+def test_a_survivor_keeps_old_leases_only_on_request(accepts):
     order = Restore("a", Source(survivor="main-0"), accept_old_leases=accepts)
-    create = CreateJob(CLAIM, replace(TEMPLATE, version=version), order)
+    create = CreateJob(CLAIM, TEMPLATE, order)
     (job,) = manifests.job_pod(OWNER, create)["spec"]["containers"]
-    assert ("--accept-old-leases" in as_the_kubelet_runs_it(job)) == has_flag
+    assert ("--accept-old-leases" in as_the_kubelet_runs_it(job)) == accepts
 
 
 @pytest.mark.parametrize(
     "source", [Source(archive="s3://a"), Source(snapshot="a.db"), Source(survivor="main-0")]
 )
 @pytest.mark.parametrize(
-    ("version", "backup", "replaces", "takes_over"),
+    ("backup", "replaces", "takes_over"),
     [
-        ("0.14.0", Backup("s3://b"), True, True),
-        ("0.14.0", Backup("s3://b"), False, False),
-        ("0.14.0", None, True, False),
-        ("0.13.0", Backup("s3://b"), True, False),
+        (Backup("s3://b"), True, True),
+        (Backup("s3://b"), False, False),
+        (None, True, False),
     ],
 )
-def test_a_restore_job_takes_the_archive_over_if_its_image_can(
-    tmp_path, source, version, backup, replaces, takes_over
+def test_a_restore_job_takes_the_archive_over_if_it_replaces_the_cluster(
+    tmp_path, source, backup, replaces, takes_over
 ):
-    template = replace(TEMPLATE, version=version, backup=backup)
+    template = replace(TEMPLATE, backup=backup)
     create = CreateJob(CLAIM, template, Restore("a", source), replaces=replaces)
     pod = manifests.job_pod(OWNER, create)
     words = as_the_kubelet_runs_it(pod["spec"]["containers"][0])

@@ -1,4 +1,4 @@
-"""Tests that a cluster older than 0.13.0 keeps running, but is restored and upgraded only by way of that release."""
+"""Tests that a cluster older than 0.14.0 keeps running, but is restored and upgraded only by way of that release."""
 
 import pytest
 from msgspec.structs import replace
@@ -26,7 +26,7 @@ def versions_of_jobs(run):
 
 @pytest.mark.parametrize("source", ["archive", "snapshot", "volumes", "survivor"])
 def test_a_restore_waits_for_a_version_that_raises_the_revision(source):
-    run = old_cluster("0.12.0")
+    run = old_cluster("0.13.0")
     sources = {
         "archive": Source(),
         "snapshot": Source(snapshot="a.db", claim="files"),
@@ -38,9 +38,9 @@ def test_a_restore_waits_for_a_version_that_raises_the_revision(source):
     run.edit(restore=Restore("a", sources[source]))
     assert actions_within(run, 900, CHANGES) == []
     assert run.status["state"] == "Stuck"
-    assert mentions(run.status["next"], "0.12.0", "spec.version", "0.13.0")
-    run.edit(version="0.13.0")
-    assert versions_of_jobs(run) == ["0.13.0"]
+    assert mentions(run.status["next"], "0.13.0", "spec.version", "0.14.0")
+    run.edit(version="0.14.0")
+    assert versions_of_jobs(run) == ["0.14.0"]
     check_reached(run)
 
 
@@ -52,43 +52,43 @@ def test_a_much_older_cluster_without_a_quorum_is_recovered_after_a_full_stop():
     assert "spec.hibernated" in run.status["next"]
     run.edit(hibernated=True)
     run.settle("Hibernated")
-    run.edit(version="0.14.0", hibernated=False)
-    assert versions_of_jobs(run) == ["0.14.0"]
+    run.edit(version="0.15.0", hibernated=False)
+    assert versions_of_jobs(run) == ["0.15.0"]
     check_reached(run)
 
 
 def test_a_recovery_that_an_earlier_operator_has_begun_waits_too():
-    run = old_cluster("0.12.0")
+    run = old_cluster("0.13.0")
     lose_quorum(run)
     run.model.record = replace(run.model.record, survivor="main-0", restores=("a",))
     run.edit(restore=Restore("a", Source(survivor="main-0")))
     assert actions_within(run, 900, a.CreateJob) == []
-    assert "0.13.0" in run.status["next"]
-    run.edit(version="0.13.0")
-    assert versions_of_jobs(run) == ["0.13.0"]
+    assert "0.14.0" in run.status["next"]
+    run.edit(version="0.14.0")
+    assert versions_of_jobs(run) == ["0.14.0"]
 
 
 def test_kept_volumes_of_a_much_older_version_are_recovered_by_the_present_one():
-    run = ready(version="0.11.0")
+    run = ready(version="0.12.0")
     old = run.model.record.incarnation
-    for changes in ({"restore": Restore("a")}, {"version": "0.12.0"}, {"version": "0.13.0"}):
+    for changes in ({"restore": Restore("a")}, {"version": "0.13.0"}, {"version": "0.14.0"}):
         run.edit(**changes)
         actions_until(run)
-    run.model.oldest_restoring = "0.13.0"
+    run.model.oldest_restoring = "0.14.0"
     run.edit(restore=Restore("b", Source(volumes=old)))
     started = actions_until(run, kind=(a.CreatePod, a.CreateJob))
-    assert {each.template.version for each in started} == {"0.13.0"}
+    assert {each.template.version for each in started} == {"0.14.0"}
     assert run.model.record.incarnation == old
 
 
 def test_no_rollout_skips_the_last_release():
-    run = old_cluster("0.12.0")
-    run.edit(version="0.14.0")
+    run = old_cluster("0.13.0")
+    run.edit(version="0.15.0")
     assert actions_within(run, 900, CHANGES) == []
     assert "one minor version at a time" in run.status["next"]
-    run.edit(version="0.13.0")
-    while "0.13.0" not in {each.version for each in run.model.pods.values()}:
-        run.passes(2, 2)
     run.edit(version="0.14.0")
+    while "0.14.0" not in {each.version for each in run.model.pods.values()}:
+        run.passes(2, 2)
+    run.edit(version="0.15.0")
     run.passes(2, 2)
-    assert run.model.record.accepted.version == "0.13.0"
+    assert run.model.record.accepted.version == "0.14.0"

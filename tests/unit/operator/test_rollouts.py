@@ -47,9 +47,9 @@ def test_releases_are_skipped_only_through_a_full_stop(typed_first):
 
 
 def test_a_version_that_is_too_old_can_only_be_hibernated():
-    assert "spec.hibernated" in problem_of_version(replace(SPEC, version="0.4.0"))
+    assert "spec.hibernated" in problem_of_version(replace(SPEC, version="0.13.0"))
     assert not problem_of_version(replace(SPEC, version="0.4.0", hibernated=True))
-    assert not problem_of_version(replace(SPEC, version="0.12.0"))
+    assert not problem_of_version(replace(SPEC, version="0.14.0"))
 
 
 def set_back_late(replicas):
@@ -62,11 +62,11 @@ def set_back_late(replicas):
 
 
 @pytest.mark.parametrize("replicas", [1, 3])
-def test_a_roll_back_restarts_nothing_until_it_is_prepared(replicas):
+def test_a_roll_back_to_older_formats_restarts_nothing(replicas):
     run = set_back_late(replicas)
     assert actions_within(run, DAY, (a.EvictPod, a.DeletePod)) == []
-    assert (run.status["state"], "downgrade enable 0.3" in run.status["next"]) == ("Stuck", True)
-    faults.prepare_roll_back(run)
+    assert (run.status["state"], "0.4.0" in run.status["next"]) == ("Stuck", True)
+    run.follow_advice()
     assert actions_until(run, kind=LOSSES) == []
     check_reached(run)
     assert not any(each.later_version for each in run.model.claims.values())

@@ -14,8 +14,7 @@ from tests.unit.setup.hosts import state, verifies
 from zetcd.common.keys import authority
 from zetcd.setup.credentials import renew_certificates, write_credentials
 from zetcd.setup.host import FileMode, Host
-from zetcd.setup.rotate import among_releases
-from zetcd.setup.secret import ArchiveAccess, new_secret, next_stage_secret
+from zetcd.setup.secret import next_stage_secret
 
 NAMES = ("peer", "server", "root", "standby")
 
@@ -109,10 +108,3 @@ def test_an_applications_key_keeps_its_access_control_list(tmp_path):
         pytest.skip("the file system has no access control lists")
     Host.of(tmp_path).write_pair(tmp_path / "client.crt", b"public", b"secret", FileMode.EVERYBODY)
     assert os.getxattr(key, name) == acl
-
-
-@pytest.mark.parametrize(("version", "is_safe"), [("0.8.0", False), ("0.10.0", True)])
-def test_a_member_of_an_earlier_release_spoils_a_rotation(version, is_safe):
-    now = time.time()
-    begun = next_stage_secret(new_secret(ArchiveAccess("/archive", ""), now), now)
-    assert (among_releases(begun, ["0.9.0", version]).has_new_keys is True) == is_safe

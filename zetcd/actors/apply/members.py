@@ -91,7 +91,6 @@ class Members:
             structlog.get_logger().info(
                 "cluster agreed on its data formats",
                 oldest_compatible_release=first_release_with(version.log_version),
-                is_downgrade=version.is_downgrade,
             )
 
     def leader_changed(self, *, has_leader: bool, is_leader: bool) -> None:
@@ -101,10 +100,8 @@ class Members:
         self._plan_upgrade(self.table())
 
     def _plan_upgrade(self, table: MemberTable) -> None:
-        """Schedule the version upgrade if this member is the leader or has detected a rollback."""
-        was_rolled_back = self._applier.version.was_rolled_back
-        due = due_upgrade(table, was_rolled_back=was_rolled_back)
-        due = due if self._is_leader or was_rolled_back else None
+        """Schedule the version upgrade if this member is the leader."""
+        due = due_upgrade(table) if self._is_leader else None
         if due != self._upgrade:
             self._upgrade = due
             self.upgrade_at = float("inf") if due is None else float("-inf")

@@ -1,10 +1,8 @@
-"""Adds checksums to the store, or removes them on a downgrade, to match the cluster's version.
+"""Adds checksums to the store once the cluster's version allows them.
 
 A small store is converted in a single transaction. A larger store is copied to a new file in slices, as during
 defragmentation. An in-place conversion would split most pages as the values grow, and could push the store over its
 quota.
-
-Invariant: a converted copy replaces the store only if its format still matches the cluster's version.
 """
 
 from __future__ import annotations
@@ -14,7 +12,8 @@ from typing import Final
 
 import structlog
 
-from zetcd.core.apply.tables import has_checksums, wants_checksums
+from zetcd.common.version import LOG_VERSION_CLUSTER
+from zetcd.core.apply.tables import has_checksums
 from zetcd.messages.cluster import ClusterVersion
 from zetcd.runtime.lmdb.defragmentation import DefragmentableStore
 
@@ -28,7 +27,7 @@ _NEVER: Final = float("inf")
 
 
 class StoreConversion:
-    """Converts a store whenever its format does not match the cluster's version."""
+    """Converts a store that lacks checksums."""
 
     def __init__(self, store: DefragmentableStore) -> None:
         """Read the store's current format. The caller must then call `set_version`."""
@@ -41,14 +40,10 @@ class StoreConversion:
         self._log: structlog.stdlib.BoundLogger = structlog.get_logger()
 
     def set_version(self, version: ClusterVersion) -> None:
-        """Record the cluster's current version. Call this before copying the next slice."""
-        wanted = wants_checksums(version, self._has_checksums)
-        if wanted != self._wants_checksums:
-            self._wants_checksums = wanted
-            self._retry_seconds = _RETRY_SECONDS_MIN
-            self._next_at = _NEVER if wanted == self._has_checksums else 0.0
-            if self._is_copying:
-                self._store.cancel_defragmentation("the cluster's version has changed")
+        """Record the cluster's current version."""
+        if version.log_version >= LOG_VERSION_CLUSTER and not self._wants_checksums:
+            self._wants_checksums = True
+            self._next_at = 0.0
 
     def wake_at(self) -> float:
         """Return the time at which `begin` should be called, or infinity if there is no need to call it."""
@@ -59,13 +54,13 @@ class StoreConversion:
         self._next_at = _NEVER
         if self._store.size().used_bytes <= SMALL_BYTES_MAX:
             with self._store.write() as transaction:
-                transaction.convert(has_checksums=self._wants_checksums)
+                transaction.convert(has_checksums=True)
             # Every new store passes through here, so this is not worth a log line.
-            self._has_checksums = self._wants_checksums
+            self._has_checksums = True
         else:
-            self._log.info("converting the store", checksums=self._wants_checksums)
+            self._log.info("converting the store", checksums=True)
             self._is_copying = True
-            self._store.next_has_checksums = self._wants_checksums
+            self._store.next_has_checksums = True
             begin_copy()
 
     def defragmentation_ended(self, failure: str, now: float) -> None:
@@ -74,9 +69,9 @@ class StoreConversion:
             return
         self._is_copying = False
         if not failure:
-            self._has_checksums = self._wants_checksums
-            self._log.info("store converted", checksums=self._has_checksums)
-        elif self._wants_checksums != self._has_checksums:
+            self._has_checksums = True
+            self._log.info("store converted", checksums=True)
+        else:
             self._log.warning(
                 "the store was not converted", reason=failure, retry_seconds=self._retry_seconds
             )

@@ -28,7 +28,6 @@ from zetcd.messages.codec import encode
 from zetcd.messages.damage import Part
 from zetcd.messages.health import (
     ClusterView,
-    DowngradeProgress,
     Follower,
     MemberReport,
     NodeCondition,
@@ -71,7 +70,6 @@ class HealthExchange:
         self._links = links
         self._condition = NodeCondition()
         self._info = LeaderInfo(0, 0, Role.FOLLOWER)
-        self._downgrade = DowngradeProgress(0, "")
         #: The latest report from each member, and the time at which it was received.
         self._reports: dict[NodeID, tuple[MemberReport, float]] = {}
         #: The voters that are serving clients, according to their latest reports.
@@ -92,10 +90,6 @@ class HealthExchange:
         """Record the node's condition, as reported by the supervisor."""
         self._condition = condition
         self._next_report = 0.0
-
-    def set_downgrade(self, progress: DowngradeProgress) -> None:
-        """Record the downgrade progress reported by the wal actor."""
-        self._downgrade = progress
 
     def set_lagging(self, *, is_lagging: bool) -> None:
         """Record whether this member is too far behind to serve clients, and notify peers promptly of a change."""
@@ -119,13 +113,6 @@ class HealthExchange:
             return now - self._progress[1] if status.committed < status.last_index else 0.0
         held = self._reports.get(status.leader)
         return 0.0 if held is None else float(held[0].stalled_seconds)
-
-    def _downgrade_progress(self) -> DowngradeProgress | None:
-        version = self._peers.table.table.cluster_version
-        if not version.is_downgrade:
-            return None
-        is_current = self._downgrade.index == version.index
-        return self._downgrade if is_current else DowngradeProgress(version.index, "its log")
 
     def received(self, report: MemberReport, now: float) -> None:
         """Record another member's health report."""
@@ -269,7 +256,6 @@ class HealthExchange:
             foreign=tuple(sorted(foreign.items())),
             serves_from=self._info.serves_from,
             contradiction=self._info.contradiction,
-            downgrade=self._downgrade_progress(),
             is_lagging=self._is_lagging,
             times=self._distances.times(now, self._wall_seconds()) if self._wall_seconds else None,
             distances=self._distances.measurements(),

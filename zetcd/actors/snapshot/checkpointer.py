@@ -24,7 +24,6 @@ from msgspec.structs import replace
 
 from zetcd.common.scalars import Index
 from zetcd.config import Config
-from zetcd.core.apply.tables import awaits_conversion, load_cluster_version
 from zetcd.core.checkpoint.checkpoint_format import CheckpointInfo, CheckpointName, parse_name
 from zetcd.core.checkpoint.policy import (
     LogGrowth,
@@ -298,16 +297,11 @@ class Checkpointer:
         with store.read() as transaction:
             state = load_state(transaction)
             self._applied_index = state.consistent_index
-            version = load_cluster_version(transaction)[0]
-            if awaits_conversion(transaction):
-                # Wait until the store has been converted, because a downgrade relies on the next checkpoint being
-                # readable by the previous release.
-                return
         newest = self._newest = self._newest_info()
         index = 0 if newest is None else newest.snapshot.index
         if index < self._repair_index:
             if self._repair_index <= self._applied_index:
-                self._begin_unless_converting(store, version, now)
+                self._begin(store, now)
             return
         if newest is not None and self._repair_index:
             if newest.name != self._verified:
@@ -343,7 +337,7 @@ class Checkpointer:
             for each in (requested_checkpoint(self._wal_dir), self._floor, self.peer_needed_index)
         )
         if is_wanted or (is_advice_taken and wait_ticks) or is_due(growth, self._options):
-            self._begin_unless_converting(store, version, now)
+            self._begin(store, now)
 
     def _free_bytes(self) -> int:
         try:
@@ -351,18 +345,6 @@ class Checkpointer:
         except FileNotFoundError:
             # The next checkpoint creates the directory again.
             return sys.maxsize
-
-    def _begin_unless_converting(
-        self, store: CheckpointSource, version: object, now: float
-    ) -> None:
-        assert self._log_size is not None
-        self._log_bytes_before = self._log_size.bytes_since_mark
-        self._begin(store, now)
-        with store.read() as transaction:
-            has_changed = load_cluster_version(transaction)[0] != version
-        if has_changed:
-            # The new checkpoint may have been started from a store that has not been converted yet.
-            self._drop_draft()
 
     def _newest_info(self) -> CheckpointInfo | None:
         """Return the newest checkpoint that has a readable description."""
@@ -390,6 +372,8 @@ class Checkpointer:
             self._newest = None
 
     def _begin(self, store: CheckpointSource, now: float) -> None:
+        assert self._log_size is not None
+        self._log_bytes_before = self._log_size.bytes_since_mark
         self._draft_started_at = now
         try:
             self._draft = self._files.begin(store)

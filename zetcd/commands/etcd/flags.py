@@ -371,7 +371,7 @@ def _other_flags(table: _Table) -> None:
         "downgrade-check-time",
         _DURATION,
         "5s",
-        "members include their downgrade status in their health reports",
+        "a rollback needs no preparation, so there is nothing to check",
     )
     table.ignored(
         "bootstrap-defrag-threshold-megabytes",

@@ -509,12 +509,6 @@ def read_stdin() -> bytes:
     return b"".join(read_input(by_line=False))
 
 
-@contextmanager
-def open_cli() -> Iterator[Cli]:
-    """Yield the `Cli` instance for the current command."""
-    yield cast(Cli, click.get_current_context().find_root().obj)
-
-
 # --- commands ---------------------------------------------------------------------------------------
 
 

@@ -131,7 +131,7 @@ class Applier:
             self._removed = tables.load_removed(transaction)
             self._capabilities = tables.load_capabilities(transaction)
             #: The cluster version, which determines which data formats are written. Read-only outside this class.
-            self.version = StoredVersion(transaction, self.state.consistent_index)
+            self.version = StoredVersion(transaction)
             #: Tracks whether the cluster is a standby or is on hold for a cutover. Read-only outside this class.
             self.role = StoredRole(transaction)
             #: The active alarms. Read-only outside this class.

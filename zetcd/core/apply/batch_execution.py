@@ -504,7 +504,6 @@ class BatchExecution:
         tables.save_capabilities(self._transaction, member.id, abilities)
         self._output.has_new_members = True
         self._output.publications.append(request)
-        self._version.record_published(request.log_version)
         return NIL
 
     def _cluster_version(self, proposal: Proposal) -> bytes:

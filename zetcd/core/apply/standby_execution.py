@@ -142,7 +142,7 @@ class StandbyExecution:
         if request.action is SwitchAction.GET:
             return ""
         if self._version.current.log_version < LOG_VERSION_STANDBY:
-            return "the cluster version is too old; upgrade all members or cancel the downgrade"
+            return "the cluster version is too old; upgrade and start all members"
         is_local = self._role.record.is_standby or request.action is SwitchAction.CONFIRM
         if is_local and not is_internal:
             return "this command must be run locally on a member's host"

@@ -203,7 +203,7 @@ def mark_schema(transaction: WriteTransaction) -> None:
     if stored is not None:
         users = AuthTables(transaction)
         version = _OPEN_SCHEMA_VERSION
-        log_version = load_cluster_version(transaction)[0].log_version
+        log_version = load_cluster_version(transaction).log_version
         if has_checksums(transaction):
             version = _CLUSTER_SCHEMA_VERSIONS[max(log_version, LOG_VERSION_CLUSTER)]
         elif log_version:
@@ -226,20 +226,6 @@ def mark_schema(transaction: WriteTransaction) -> None:
 def has_checksums(transaction: ReadTransaction | WriteTransaction) -> bool:
     """Return whether the store's values have checksums. Version 0.3.0 cannot read such values."""
     return transaction.table(Table.META).get(CHECKSUMS_KEY) is not None
-
-
-def wants_checksums(version: ClusterVersion, has_them: bool) -> bool:
-    """Return whether a store should have checksums.
-
-    A restored store keeps its current format until the cluster version is set.
-    """
-    return version.log_version >= LOG_VERSION_CLUSTER if version.log_version else has_them
-
-
-def awaits_conversion(transaction: ReadTransaction) -> bool:
-    """Return whether a downgrade has started but the store is not yet readable by the previous release."""
-    version = load_cluster_version(transaction)[0]
-    return has_checksums(transaction) and not wants_checksums(version, has_them=True)
 
 
 def conf_state_of(members: tuple[Member, ...]) -> ConfState:
@@ -315,21 +301,19 @@ def save_capabilities(
     transaction.table(Table.META).put(key, b" ".join(words))
 
 
-def load_cluster_version(
-    transaction: ReadTransaction | WriteTransaction,
-) -> tuple[ClusterVersion, Index]:
-    """Return the cluster version and the index that was stored with it."""
+def load_cluster_version(transaction: ReadTransaction | WriteTransaction) -> ClusterVersion:
+    """Return the cluster version."""
     packed = transaction.table(Table.META).get(_CLUSTER_VERSION_KEY)
     if packed is None:
-        return ClusterVersion(), 0
+        return ClusterVersion()
     words = [int(each) for each in packed.split()]
-    return ClusterVersion(words[0], bool(words[1]), words[2], words[3]), words[4]
+    return ClusterVersion(words[0], bool(words[1]), words[2], words[3])
 
 
 def save_cluster_version(
     transaction: WriteTransaction, version: ClusterVersion, index: Index
 ) -> None:
-    """Store the cluster version together with an index."""
+    """Store the cluster version together with the applied index, which the previous release expects."""
     words = (version.log_version, version.is_downgrade, version.index, version.term, index)
     transaction.table(Table.META).put(_CLUSTER_VERSION_KEY, b"%d %d %d %d %d" % words)
 

@@ -38,8 +38,6 @@ class ArchiveSummary(msgspec.Struct, frozen=True):
     checkpoint_wanted: Index = 0
     #: The archive that the member is retaining its log for, or "" if unknown.
     destination: str = ""
-    #: Index of the newest base backup, or 0 if there is none or the summary was written by an earlier version.
-    base_index: Index = 0
     #: The archiver's ``--every`` interval. This is 0 with ``--once``, or None if the summary was written by an earlier
     #: version.
     every_seconds: float | None = None

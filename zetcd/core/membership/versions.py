@@ -42,11 +42,6 @@ def versions_of(
     return tuple(found)
 
 
-def older_than(log_version: int, versions: Iterable[MemberVersion]) -> tuple[NodeID, ...]:
-    """Return the ids of the members whose release is too old to execute entries that require ``log_version``."""
-    return tuple(each.id for each in versions if each.log_version < log_version)
-
-
 def too_old(peer: NodeID, members: Iterable[Member]) -> str:
     """Return the refusal of a peer whose release is older than `zetcd.common.version.PEER_RELEASE_MIN`."""
     name = next(

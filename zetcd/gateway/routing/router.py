@@ -13,7 +13,7 @@ from zetcd.api.calls import CALLS, Route
 from zetcd.common.scalars import LeaseID, NodeID
 from zetcd.common.version import LOG_VERSION_FENCES, LOG_VERSION_STANDBY
 from zetcd.core.auth import has_budget, is_extended
-from zetcd.core.membership.cluster_version import proposal_for
+from zetcd.core.membership.cluster_version import check_rollback_target
 from zetcd.errors import CannotEncrypt, NotCapable, Unhealthy
 from zetcd.gateway.admission import checks
 from zetcd.gateway.admission.gate import Step
@@ -191,24 +191,14 @@ class RequestRouter:
         self._propose(pending)
 
     def _downgrade(self, pending: Pending) -> None:
-        request, members = cast(DowngradeRequest, pending.request), self._queues.members
-        proposal = proposal_for(request, members)
-        if proposal is not None:
-            pending.request = proposal
-            self._propose(pending)
-        elif pending.is_confirmed or request.action is DowngradeAction.VALIDATE:
-            header = ResponseHeader(0, self._queues.info.term)
-            is_enabled = members.cluster_version.is_downgrade
-            self._replies.respond(pending, DowngradeResponse(header, is_enabled))
-        else:
-            refusal = NotCapable("no change is needed according to the local member list")
-            self._queues.gate.retry_after_catch_up(pending, refusal, self._downgrade)
+        request = cast(DowngradeRequest, pending.request)
+        if request.action is not DowngradeAction.CANCEL:
+            check_rollback_target(request.version)
+        self._replies.respond(pending, DowngradeResponse(ResponseHeader(0, self._queues.info.term)))
 
     def _switch(self, pending: Pending) -> None:
         if self._queues.members.cluster_version.log_version < LOG_VERSION_STANDBY:
-            raise NotCapable(
-                "a cutover needs the current data formats; start all members, or cancel the downgrade first"
-            )
+            raise NotCapable("a cutover needs the current data formats; start all members first")
         self._propose(pending)
 
     def _fence(self, pending: Pending) -> None:
@@ -223,7 +213,7 @@ class RequestRouter:
                 "this member cannot propose a write-fencing request; try another member"
             )
         if members.log_version < LOG_VERSION_FENCES:
-            # The fences are cleared when the last member announces its upgrade.
+            # On the data of an old release, the fences are cleared when the last member announces its upgrade.
             raise NotCapable("fences need every member to have started with this release")
         if members.write_refusal:
             raise CannotEncrypt(members.write_refusal)

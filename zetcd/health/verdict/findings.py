@@ -17,7 +17,6 @@ from zetcd.health.verdict.disasters import (
     format_locations,
     outdated_majority,
 )
-from zetcd.health.verdict.downgrade import downgrade_findings
 from zetcd.health.verdict.evidence import backup_findings, failure_findings
 from zetcd.health.verdict.network import network_findings
 from zetcd.health.verdict.repairs import is_repairing, repair_findings
@@ -81,7 +80,6 @@ def findings_of(roster: Roster, now: float) -> tuple[Finding, ...]:
         *revocation_findings(roster),
         *setting_findings(roster),
         *version_findings(roster),
-        *downgrade_findings(roster),
     ]
     return tuple(sorted(found, key=lambda each: list(Severity).index(each.severity)))
 

@@ -6,7 +6,7 @@ another: a flood makes syncs longer and cores scarce, and a lack of CPU makes sy
 
 Invariants
     - The finding is a note.
-    - A member that reports no waits, as those of 0.13.0 do, is never blamed.
+    - A member that reports no waits is never blamed.
 """
 
 from __future__ import annotations

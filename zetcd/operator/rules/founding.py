@@ -124,11 +124,6 @@ def _seeds(cluster: Cluster) -> tuple[str, ...]:
     return tuple(f"{cluster_id_of([each]):016x}" for each in ids)
 
 
-def _default_of(report: FolderReport, found: list[FolderFacts]) -> FolderFacts | None:
-    """Return the archive's default folder, as if the abandoned seeds had left none."""
-    return next((each for each in found if each.name == report.default or len(found) == 1), None)
-
-
 def _is_current(
     order: Restore, backup: Backup, report: FolderReport, found: list[FolderFacts]
 ) -> bool:
@@ -138,7 +133,8 @@ def _is_current(
     original may since have been removed. Such a folder cannot be restored to a time or revision from before that run.
     However, it might have a mark with the same name as the requested mark.
     """
-    source, default = order.source, _default_of(report, found)
+    source = order.source
+    default = next((each for each in found if each.name == report.default), None)
     if default is None or source.snapshot:
         return False
     if source.archive and (source.archive, source.claim) != (backup.to, backup.claim):
@@ -156,9 +152,9 @@ def _choices(
     text = f"the archive {backup.to} contains data from an earlier cluster: {listed}."
     if order is not None:
         text = f"restore {order.id} may be an outdated request, and {text}"
-    if default := _default_of(report, found):
+    if report.default in names:
         text += (
-            f" To restore the latest state: {restore_command(cluster, {'cluster': default.name})}"
+            f" To restore the latest state: {restore_command(cluster, {'cluster': report.default})}"
         )
     else:
         text += " No folder is the default, and the latest may be a drill's or a copy's."

@@ -85,7 +85,7 @@ def _refuse_old_version(cluster: Cluster, name: str) -> Step | None:
     version, oldest = cluster.spec.version, cluster.world.oldest_restoring
     if not _is_too_old(cluster, version):
         return None
-    text = f"restore {name} waits, because version {version} could take the revision backward."
+    text = f"restore {name} waits, because version {version} is too old to run it."
     if cluster.record.founded and skips_releases(version, oldest):
         advice = (
             f"Set spec.hibernated to true. Once the pods have stopped, set spec.version to {oldest} or later, and "

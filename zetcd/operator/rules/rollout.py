@@ -9,7 +9,6 @@ from zetcd.operator.rules.versions import (
     cluster_formats,
     formats_of,
 )
-from zetcd.operator.spec import release_of
 
 
 def before_restart(cluster: Cluster, replica: Replica) -> Step | None:
@@ -17,13 +16,8 @@ def before_restart(cluster: Cluster, replica: Replica) -> Step | None:
     assert replica.pod is not None
     wanted, formats = cluster.template.version, cluster_formats(cluster)
     if formats_of(wanted) < min(formats, formats_of(replica.pod.version)):
-        major, minor = release_of(wanted)
-        prepare = cluster.names.kubectl(
-            f"exec {cluster.via()} -- zetcdctl downgrade enable {major}.{minor}"
-        )
         text = f"the update has stopped: the data requires version {first_release_with(formats)} or later"
-        advice = f"Set spec.version to {replica.pod.version}, or prepare for the rollback with: {prepare}"
-        return notice(State.STUCK, f"{text}. {advice}")
+        return notice(State.STUCK, f"{text}. Set spec.version to {replica.pod.version}")
     return None
 
 

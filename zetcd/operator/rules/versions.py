@@ -6,7 +6,6 @@ from typing import Final
 
 from zetcd.common.version import LOG_VERSION, first_release_with
 from zetcd.errors import ExitCode
-from zetcd.health.verdict.downgrade import READY
 from zetcd.operator.cluster import Cluster, Replica
 from zetcd.operator.spec import release_of, versions_among
 from zetcd.operator.world import Claim
@@ -26,17 +25,10 @@ def formats_of(version: str) -> int:
 
 
 def cluster_formats(cluster: Cluster) -> int:
-    """Return the log format version that every member must support.
-
-    Return 0 if the version is unknown or the cluster is ready for a downgrade.
+    """Return the log format version that every member must support, or 0 if it is unknown.
 
     A cluster switches to a release's data formats as soon as all of its members are running that release.
     """
-    findings = (
-        f for e in cluster.replicas if e.response.verdict for f in e.response.verdict.findings
-    )
-    if any(each.code == READY for each in findings):
-        return 0
     members = (each for each in cluster.health.values() if each.version or not each.is_learner)
     return min((formats_of(each.version) for each in members), default=0)
 

@@ -106,7 +106,7 @@ def describe_store(transaction: ReadTransaction) -> TablesDescription:
 def has_content_format(source: CheckpointSource) -> bool:
     """Return whether checkpoints of this store may use format 2. Versions up to 0.3.0 cannot read that format."""
     with source.read() as transaction:
-        log_version = load_cluster_version(transaction)[0].log_version
+        log_version = load_cluster_version(transaction).log_version
         return log_version >= LOG_VERSION_CLUSTER or has_checksums(transaction)
 
 

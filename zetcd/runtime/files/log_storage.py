@@ -549,25 +549,6 @@ class LogStorage:
                 self._fail(error)
             self._sync(self._current_file())
 
-    def downgrade(self, index: Index) -> Index:
-        """Start a new segment in the previous release's format. The log must already contain ``index``.
-
-        Returns:
-            The last index that must be released to remove all segments in the newer format, or 0 if there are no such
-            segments.
-        """
-        self._refuse_after_failure()
-        self._is_upgraded = False
-
-        def is_readable(segment: Segment) -> bool:
-            return not segment.header.is_upgraded and segment.header.first_index > index
-
-        if not is_readable(self._segments[max(self._segments)]):
-            self._cut_now()
-        self._await_background()
-        readable = list(takewhile(is_readable, reversed(self._segments.values())))
-        return 0 if len(readable) == len(self._segments) else readable[-1].header.first_index - 1
-
     # --- read ----------------------------------------------------------------------------------
 
     def read(self, low: Index, high: Index, bytes_max: int) -> tuple[LogEntry, ...]:

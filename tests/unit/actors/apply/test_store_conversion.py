@@ -1,4 +1,4 @@
-"""Tests that adding and removing checksums during concurrent writes never changes a store's contents."""
+"""Tests that adding checksums during concurrent writes never changes a store's contents."""
 
 from __future__ import annotations
 
@@ -12,11 +12,9 @@ from tests.unit.actors.apply.stores import opened
 from tests.unit.core.mvcc.small_store import SmallStore
 from tests.unit.runtime.lmdb.stores import contents, using
 from zetcd.actors.apply.store_conversion import SMALL_BYTES_MAX, StoreConversion
-from zetcd.backup.base_backup import convert_for_downgrade
 from zetcd.core.apply.tables import (
     IDENTITY_KEY,
     Identity,
-    awaits_conversion,
     has_checksums,
     mark_schema,
     save_cluster_version,
@@ -66,11 +64,10 @@ class Scene:
                 self.conversion.defragmentation_ended(failure, 100.0)
 
     def format(self):
-        """Return whether the store has checksums, whether a downgrade is pending, and the schema version."""
+        """Return whether the store has checksums, and the schema version."""
         with self.store.read() as transaction:
             identity = decoder_of(Identity).decode(transaction.table(Table.META).get(IDENTITY_KEY))
-            waits = awaits_conversion(transaction)
-            return has_checksums(transaction), waits, identity.schema_version
+            return has_checksums(transaction), identity.schema_version
 
     def assert_whole(self):
         found, expected = contents(self.store), contents(self.model)
@@ -84,7 +81,7 @@ class Scene:
 
 @pytest.mark.parametrize("is_large", [False, True])
 @pytest.mark.parametrize("is_encrypted", [False, True])
-def test_there_and_back_under_writes(tmp_path, is_large, is_encrypted):
+def test_checksums_are_added_under_writes(tmp_path, is_large, is_encrypted):
     with opened(tmp_path / "db", using() if is_encrypted else None) as store:
         scene = Scene(store, is_large=is_large)
         scene.conversion.set_version(ClusterVersion())
@@ -93,32 +90,21 @@ def test_there_and_back_under_writes(tmp_path, is_large, is_encrypted):
         scene.begin()
         assert store.is_defragmenting == is_large
         scene.finish()
-        assert scene.format() == (True, False, 6)
+        assert scene.format() == (True, 6)
         assert scene.conversion.fact() == ("checksums", "true")
         scene.assert_whole()
-
-        scene.set_version(DOWNGRADED)
-        assert scene.format() == (True, True, 6)
-        assert scene.conversion.fact() == ("checksums", "converting")
-        scene.begin()
-        scene.finish()
-        assert scene.format() == (False, False, 5)
-        scene.assert_whole()
-        with store.write() as transaction:
-            rows = list(transaction.stored(Table.META).scan(b"", None))
-        assert rows == contents(store)[Table.META]
         assert scene.conversion.wake_at() == float("inf")
 
 
-def test_a_downgrade_ends_the_conversion_to_checksums(tmp_path):
+def test_a_downgrade_in_a_replayed_log_does_not_end_the_conversion(tmp_path):
     with opened(tmp_path / "db", None) as store:
         scene = Scene(store, is_large=True)
         scene.set_version(UPGRADED)
         scene.begin()
         scene.set_version(DOWNGRADED)
         scene.finish()
-        assert scene.format() == (False, False, 5)
-        assert scene.conversion.wake_at() == float("inf")
+        assert scene.format() == (True, 6)
+        scene.assert_whole()
 
 
 def test_a_copy_that_was_given_up_is_made_again_later(tmp_path):
@@ -131,10 +117,10 @@ def test_a_copy_that_was_given_up_is_made_again_later(tmp_path):
         assert 100.0 < scene.conversion.wake_at() < 200.0
         scene.conversion.begin(store.begin_defragmentation)
         scene.finish()
-        assert scene.format() == (True, False, 6)
+        assert scene.format() == (True, 6)
 
 
-def test_neither_kind_of_copy_hides_damage(tmp_path):
+def test_a_copy_does_not_hide_damage(tmp_path):
     with opened(tmp_path / "db", None) as store:
         scene = Scene(store, is_large=True)
         scene.set_version(UPGRADED)
@@ -147,19 +133,8 @@ def test_neither_kind_of_copy_hides_damage(tmp_path):
         store.begin_defragmentation()
         while store.defragment_step() is None:
             pass
-        scene.set_version(DOWNGRADED)
-        scene.begin()
-        with pytest.raises(lmdb.CorruptedError, match="does not match its checksum"):
-            store.defragment_step()
-
-
-def test_a_base_backup_that_is_made_during_a_downgrade_has_no_checksums(tmp_path):
-    with opened(tmp_path / "db", None) as store:
-        scene = Scene(store, is_large=False)
-        scene.set_version(UPGRADED)
-        scene.begin()
-        scene.set_version(DOWNGRADED)
-    convert_for_downgrade(tmp_path / "db", None)
-    with opened(tmp_path / "db", None) as scene.store:
-        assert scene.format() == (False, False, 5)
-        scene.assert_whole()
+        with (
+            store.read() as transaction,
+            pytest.raises(lmdb.CorruptedError, match="does not match its checksum"),
+        ):
+            transaction.table(Table.REV).get(key)

@@ -17,7 +17,6 @@ from tests.unit.backup.archives import archive
 from tests.unit.backup.history import CLUSTER, History
 from tests.unit.commands.backup.command_line import run
 from zetcd.backup.repository import StoredArchive
-from zetcd.operator.manifests import OLDER_FOLDERS
 
 cloud = pytest.importorskip("zetcd.backup.stores.cloud", reason="zetcd[backup] is not installed")
 
@@ -137,7 +136,8 @@ def test_the_write_check_tells_an_empty_bucket_from_failing_listings(bucket):
 
 
 def operator_would_bootstrap(tmp_path):
-    command = [sys.executable, "-c", OLDER_FOLDERS, URL, tmp_path / "found"]
+    command = ["zetcd", "backup", "folders", URL, "--json", "--write-check", "--missing-ok"]
+    command.append(f"--output={tmp_path / 'found'}")
     done = subprocess.run(command, check=False)
     return done.returncode == 0 and not json.loads((tmp_path / "found").read_text())["folders"]
 

@@ -11,7 +11,7 @@ import pytest
 
 from tests.unit.core.apply.machine import Machine
 from zetcd.common.keys.encryption import EncryptionKeys
-from zetcd.common.version import LOG_VERSION, LOG_VERSION_PREVIOUS
+from zetcd.common.version import LOG_VERSION
 from zetcd.core.apply.tables import (
     has_checksums,
     load_encryption_keys,
@@ -170,7 +170,7 @@ def test_a_damaged_checkpoint_leaves_no_store(member: Member) -> None:
 
 
 def test_the_previous_release_gets_pages(tmp_path: Path) -> None:
-    member = Member(tmp_path, version=LOG_VERSION_PREVIOUS)
+    member = Member(tmp_path, version=LOG_VERSION - 1)
     with closing(member.backend):
         info = member.files.make(member.source)
         assert (info.trailer.version, info.description.content) == (1, None)

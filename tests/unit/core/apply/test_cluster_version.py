@@ -1,4 +1,4 @@
-"""Tests for storing the cluster's version, including the schema version and rollback detection."""
+"""Tests for storing the cluster's version, including the schema version and a downgrade in a stored log."""
 
 from __future__ import annotations
 
@@ -8,9 +8,8 @@ import pytest
 from tests.unit.core.apply.machine import MEMBERS, Machine
 from zetcd.core.apply.tables import IDENTITY_KEY, Identity, reset_for_new_cluster
 from zetcd.core.mvcc.backend import Table
-from zetcd.core.mvcc.state import save_state
 from zetcd.messages.auth import UserAddRequest
-from zetcd.messages.cluster import ClusterVersion, ClusterVersionRequest, PublishRequest
+from zetcd.messages.cluster import ClusterVersion, ClusterVersionRequest
 from zetcd.messages.kv import PutRequest
 from zetcd.messages.node import Requirement
 
@@ -40,30 +39,7 @@ def test_the_store_has_the_newest_schema_version_of_the_clusters_release(request
     assert schema_of(machine) == schema
 
 
-def test_a_restart_is_no_roll_back(lowered: Machine) -> None:
-    lowered.apply(lowered.entry(PublishRequest(MEMBERS[0], log_version=4)))
-    lowered.restart()
-    assert lowered.applier.version.current == ClusterVersion(3, True, 2, 1)
-    assert not lowered.applier.version.was_rolled_back
-
-
-def test_a_member_that_publishes_the_previous_version_was_rolled_back(lowered: Machine) -> None:
-    lowered.apply(lowered.entry(PublishRequest(MEMBERS[0], log_version=3)))
-    lowered.restart()
-    assert lowered.applier.version.was_rolled_back
-    lowered.apply(lowered.entry(RAISE), lowered.entry(LOWER))
-    assert not lowered.applier.version.was_rolled_back
-
-
-def test_a_store_that_another_release_has_advanced_was_rolled_back(lowered: Machine) -> None:
-    lowered.applier.state.consistent_index += 1
-    with lowered.backend.write() as transaction:
-        save_state(transaction, lowered.applier.state)
-    lowered.restart()
-    assert lowered.applier.version.was_rolled_back
-
-
-def test_a_downgrade_must_also_drop_a_later_entry_of_this_release(lowered: Machine) -> None:
+def test_a_replay_moves_the_index_of_a_downgrade_as_its_release_did(lowered: Machine) -> None:
     output = lowered.apply(lowered.entry(PUT, needs=Requirement(4, "0.4.0")))
     lowered.restart()
     assert output.has_new_members

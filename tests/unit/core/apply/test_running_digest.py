@@ -8,7 +8,7 @@ from __future__ import annotations
 import pytest
 
 from tests.unit.core.apply.machine import MEMBERS, Machine
-from zetcd.common.version import LOG_VERSION, LOG_VERSION_PREVIOUS
+from zetcd.common.version import LOG_VERSION
 from zetcd.core.apply import Identity
 from zetcd.core.apply.running_digest import STEP_BYTES, load_digest
 from zetcd.core.apply.tables import DIGEST_KEY, reset_for_new_cluster
@@ -66,7 +66,7 @@ def test_a_difference_stays_when_the_key_is_written_again() -> None:
 
 def test_the_previous_release_finds_no_row_and_the_next_upgrade_begins_again() -> None:
     assert rows_of(after()) == [None, None]
-    lower = ClusterVersionRequest(LOG_VERSION_PREVIOUS, is_downgrade=True)
+    lower = ClusterVersionRequest(LOG_VERSION - 1, is_downgrade=True)
     lowered = after(BEGIN, lower, PutRequest(b"a"))
     assert (digest_of(lowered), rows_of(lowered)) == (None, [None, None])
     raised = digest_of(after(BEGIN, lower, PutRequest(b"a"), BEGIN))

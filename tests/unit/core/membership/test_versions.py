@@ -4,7 +4,7 @@ from __future__ import annotations
 
 import pytest
 
-from zetcd.core.membership.versions import older_than, too_old, versions_of
+from zetcd.core.membership.versions import too_old, versions_of
 from zetcd.messages.cluster import Member
 from zetcd.messages.node import MemberVersion
 
@@ -32,11 +32,6 @@ def test_an_added_member_counts_once_it_is_heard() -> None:
     assert versions_of([ADDED], lambda _: 0, []) == ()
     for heard in (MemberVersion(2, 0, "0.1.0"), MemberVersion(2, 3, "0.3.0")):
         assert versions_of([ADDED], lambda _: 0, [heard, MemberVersion(7, 0, "")]) == (heard,)
-
-
-def test_each_feature_waits_for_its_own_version() -> None:
-    versions = [MemberVersion(each + 1, each, "") for each in (0, 2, 3)]
-    assert [older_than(each, versions) for each in (1, 2, 3)] == [(1,), (1,), (1, 3)]
 
 
 def test_a_refusal_names_the_peer_even_before_it_has_a_name() -> None:

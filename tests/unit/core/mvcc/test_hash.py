@@ -6,7 +6,7 @@ import pytest
 
 from tests.unit.core.apply.machine import Machine
 from tests.unit.core.mvcc.small_store import SmallStore
-from zetcd.common.version import LOG_VERSION, LOG_VERSION_PREVIOUS
+from zetcd.common.version import LOG_VERSION
 from zetcd.core.mvcc.hash import HashKV, HashResult
 from zetcd.errors import Compacted, FutureRev
 from zetcd.messages.cluster import ClusterVersionRequest
@@ -137,5 +137,5 @@ def test_earlier_revisions_and_earlier_releases_get_the_hash_with_history() -> N
 
     assert hash_of(machine, 3).hash == with_history(3)
     assert hash_of(machine, 4).hash != with_history(4)
-    machine.ask(ClusterVersionRequest(LOG_VERSION_PREVIOUS, is_downgrade=True))
+    machine.ask(ClusterVersionRequest(LOG_VERSION - 1, is_downgrade=True))
     assert hash_of(machine, 4).hash == with_history(4)

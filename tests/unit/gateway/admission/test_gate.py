@@ -41,8 +41,6 @@ from zetcd.messages.auth import UserListRequest
 from zetcd.messages.browse import ChildrenRequest
 from zetcd.messages.client import ErrorBody, FrameType, pack_frame
 from zetcd.messages.cluster import (
-    DowngradeAction,
-    DowngradeRequest,
     HashKVRequest,
     MemberRemoveRequest,
     SnapshotReadRequest,
@@ -342,23 +340,6 @@ def test_without_a_quorum_no_refusal_of_a_fence_is_final():
     error = stage.error(stage.request_and_turn(FenceRequest(secret, 1)))
     assert error.retry == RetryClass.SAFE
     assert "fences need every member" in error.detail
-
-
-def test_an_old_member_table_does_not_say_that_no_downgrade_is_needed(stage, monkeypatch):
-    monkeypatch.setattr("zetcd.core.membership.cluster_version.PREVIOUS_FORMATS", ("0.3",))
-    stage.step_node(members_of(4, 4, 3))
-    asked = stage.request_and_turn(DowngradeRequest(DowngradeAction.ENABLE, "0.3"))
-    stage.step_node(members_of(4, 4, 4))
-    stage.settle()
-    assert stage.answer(asked).is_enabled
-
-
-def test_without_a_quorum_no_downgrade_is_canceled():
-    stage = Stage(has_leader=False)
-    stage.step_node(members_of(4, 4, 4))
-    stage.hello()
-    asked = stage.request_and_turn(DowngradeRequest(DowngradeAction.CANCEL))
-    assert stage.error(asked).number == Unhealthy.number
 
 
 def test_a_member_that_has_not_applied_a_compaction_raises_no_alarm():

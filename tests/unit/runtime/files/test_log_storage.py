@@ -689,23 +689,13 @@ def upgraded_segments(disk: MemoryFileSystem) -> list[bool]:
     return [decode_segment_header(header, name).is_upgraded for name, header in headers.items()]
 
 
-def test_an_upgraded_log_stays_so_until_a_downgrade_has_released_it(disk: MemoryFileSystem) -> None:
+def test_an_upgraded_log_stays_so(disk: MemoryFileSystem) -> None:
     storage = opened(disk)
     storage.append([appended(1, 1, data=bytes(3000))])
     storage.upgrade()
     storage = reopened(disk, storage)
     storage.append([appended(2, 3, data=bytes(1000))])
     assert upgraded_segments(disk) == [True, True]
-    assert storage.downgrade(2) == 3
-    storage.append([appended(4, 4)])
-    storage = reopened(disk, storage)
-    assert storage.downgrade(2) == 3
-    assert upgraded_segments(disk) == [True, True, False]
-    storage.append([StorageAppend(snapshot=SnapshotMetadata(4, 1, ConfState((1,))))])
-    storage.release(3)
-    assert (storage.downgrade(2), upgraded_segments(disk)) == (0, [False])
-    # The segment contains the log entry for a later downgrade.
-    assert storage.downgrade(4) == 4
 
 
 def test_a_new_log_is_recovering_until_told_otherwise_and_says_so_in_every_segment(
