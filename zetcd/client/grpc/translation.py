@@ -147,12 +147,11 @@ _AMBIGUOUS: Final = frozenset(
 def error_body(status: GrpcStatus, *, is_untouched: bool = False) -> ErrorBody:
     """Convert an etcd API error to a native protocol error.
 
-    etcd errors are identified by their message text. zetcd-specific errors have details appended to the message, and
-    older releases also append details to ``not capable``.
+    etcd errors are identified by their message text. zetcd-specific errors have details appended to the message.
     """
     text, detail = status.message, status.hint
     known = BY_TEXT.get(text)
-    if known is None and text.startswith(("zetcd: ", "etcdserver: not capable: ")):
+    if known is None and text.startswith("zetcd: "):
         source, _, rest = text.partition(": ")
         name, _, rest = rest.partition(": ")
         known = BY_TEXT.get(f"{source}: {name}")
