@@ -41,7 +41,7 @@ def test_another_member_at_the_address_of_a_pod_is_neither_believed_nor_called(
 
 
 def test_a_closed_member_names_its_leader_without_a_client_connection(tmp_path, monkeypatch):
-    spec = Spec("0.13.0", Storage("8Gi"), tls=Tls("Disabled"))
+    spec = Spec("0.14.0", Storage("8Gi"), tls=Tls("Disabled"))
     record = Record("uid", POD.incarnation, spec, template_of(spec))
     pods = (replace(POD, is_running=True, is_closed=True),)
     world = ObservedState(

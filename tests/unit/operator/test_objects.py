@@ -217,7 +217,8 @@ def test_a_restore_job_takes_the_archive_over_if_it_replaces_the_cluster(
 
 def test_a_restore_job_passes_text_as_text_starts_over_and_never_repeats_what_it_finished(tmp_path):
     order = Restore("a", Source(archive="s3://bucket"), Point(mark=HOSTILE))
-    (job,) = manifests.job_pod(OWNER, CreateJob(CLAIM, TEMPLATE, order))["spec"]["containers"]
+    create = CreateJob(CLAIM, TEMPLATE, order, replaces=False)
+    (job,) = manifests.job_pod(OWNER, create)["spec"]["containers"]
     command = [each.replace(VOLUME_PATH, str(tmp_path)) for each in as_the_kubelet_runs_it(job)]
     data = tmp_path / Path(DATA_PATH).name
     (tmp_path / "zetcd").write_text(f'#!/bin/sh\nmkdir {data} && printf "%s\\0" "$@" && exit $CODE')

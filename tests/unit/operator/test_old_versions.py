@@ -7,8 +7,9 @@ from tests.simulation.operator.run import check_reached
 from tests.unit.operator.runs import actions_until, actions_within, lose_quorum, ready
 from tests.wording import mentions
 from zetcd.operator import actions as a
-from zetcd.operator.spec import Restore, Source
-from zetcd.operator.world import ObservedState
+from zetcd.operator.decide import decide
+from zetcd.operator.spec import Restore, Source, problem_of_version
+from zetcd.operator.world import ObservedState, SpecRefusal
 
 CHANGES = (a.CreateJob, a.CreateClaim, a.DeletePod, a.EvictPod)
 
@@ -22,6 +23,17 @@ def old_cluster(version):
 
 def versions_of_jobs(run):
     return [each.template.version for each in actions_until(run, kind=a.CreateJob)]
+
+
+def test_an_accepted_version_keeps_running_but_a_changed_spec_needs_a_newer_one():
+    world = old_cluster("0.13.0").model.observe()
+    world = replace(
+        world, refusal=SpecRefusal("VersionNotSupported", problem_of_version(world.spec))
+    )
+    assert decide(world).status["state"] == "Ready"
+    assert "next" not in decide(world).status
+    changed = replace(world, spec=replace(world.spec, replicas=5))
+    assert mentions(decide(changed).status["next"], "spec.version", "0.14.0")
 
 
 @pytest.mark.parametrize("source", ["archive", "snapshot", "volumes", "survivor"])

@@ -170,7 +170,7 @@ def observed(new_client, wait):
     client = new_client()
 
     def observe(spec):
-        spec = msgspec.structs.replace(spec, version="0.12.0")
+        spec = msgspec.structs.replace(spec, version="0.14.0")
         observer, owner = Observer(client, "prod", "main"), owner_of(spec)
         resource = {"metadata": {"name": "main", "namespace": "prod", "uid": owner.uid}}
         secrets = wait(observer.secrets(owner.names))
