@@ -2,6 +2,7 @@ package zetcd
 
 import (
 	"fmt"
+	"maps"
 	"net"
 	"net/netip"
 	"slices"
@@ -70,6 +71,7 @@ func (m *membership) opened(address string, clusterID uint64, now time.Time) tim
 	setDefault(&m.firstWelcome, now)
 	if clusterID != m.clusterID {
 		m.clusterID, m.source = clusterID, ""
+		maps.DeleteFunc(m.isGone, func(_ any, isGone bool) bool { return !isGone }) // A stranger must not retire them.
 	}
 	if address == m.source {
 		return m.listedAt.Add(listInterval)

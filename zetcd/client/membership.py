@@ -36,10 +36,10 @@ class Endpoints(NamedTuple):
     is_following: bool = False
     #: The URLs and the member ids that any list had, with whether the latest one has them. Only own URLs are kept.
     seen: Mapping[str | int, bool] = {}
-    #: The URL that gave the list.
+    #: The URL that gave the list, when it was asked, and its cluster.
     source: str = ""
-    #: When the list was requested.
     asked_at: float = float("-inf")
+    cluster_id: int = 0
 
 
 class Membership:
@@ -83,18 +83,18 @@ class Membership:
         voters = [each for each in members if not each.is_learner]
         urls = chain(*zip_longest(*map(self._usable_urls, voters)))
         listed = tuple(dict.fromkeys(filter(None, urls)))[:_URLS_MAX]
-        seen = {each: False for each in old.seen if each != source}
+        is_same = cluster_id == old.cluster_id  # A stranger cannot retire our cluster's URLs.
+        seen = {x: False for x, was in old.seen.items() if x != source and (is_same or not was)}
         seen |= {each: True for each in listed if each in own} | {each.id: True for each in voters}
         shared = tuple(each for each in listed if self._is_forced or not is_loopback(_host(each)))
-        is_following = old.is_following or any(each in own for each in shared)
-        learned = shared if is_following else ()
-        had_left = any(each not in own for each in old.preferred)
-        if source not in own or (had_left and source in learned):
+        follows = old.is_following or any(each in own for each in shared)
+        learned = shared if follows else ()
+        if source not in own or (source in learned and not set(old.preferred) <= set(own)):
             preferred = learned or (source,)
         else:
             preferred = tuple(each for each in own if seen.get(each, True))
         spares = tuple(each for each in dict.fromkeys(learned + own) if each not in preferred)
-        self.endpoints = Endpoints(preferred, spares, is_following, seen, source, asked_at)
+        self.endpoints = Endpoints(preferred, spares, follows, seen, source, asked_at, cluster_id)
 
     def _usable_urls(self, member: Member) -> Iterator[str]:
         for text in member.client_urls if self._is_web else member.native_urls:

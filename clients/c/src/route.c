@@ -160,10 +160,9 @@ void route_works(route *self)
 
 int route_failed(route *self, bool moves)
 {
-    self->failures++;
     if (moves)
         advance(self);
-    return self->failures / (int)round_length(self);
+    return ++self->failures / (int)round_length(self);
 }
 
 bool route_is_refused(const route *self)
@@ -213,10 +212,11 @@ const char *route_objection(const route *self, size_t slot, const zetcd_welcome 
 int64_t route_welcomed(route *self, uint64_t cluster_id, int64_t now)
 {
     route_forget_refusals(self);
+    for (size_t i = 0; i < self->own_count && cluster_id != self->cluster_id; i++)
+        self->slots[i].is_listed = false; /* A stranger must not retire them. */
     self->source_due = cluster_id == self->cluster_id ? self->source_due : 0;
     self->cluster_id = cluster_id;
-    if (self->first_list_at == 0)
-        self->first_list_at = now + FIRST_LIST_DELAY;
+    self->first_list_at = self->first_list_at != 0 ? self->first_list_at : now + FIRST_LIST_DELAY;
     if (self->follow == ZETCD_FOLLOW_OFF || (self->follow == ZETCD_FOLLOW_DEFAULT && self->own_count == 1))
         return FAR;
     return self->source_due != 0 && self->source == self->current ? self->source_due : self->first_list_at;

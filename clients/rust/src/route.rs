@@ -188,6 +188,8 @@ impl Route {
     pub fn welcomed(&mut self, cluster_id: u64, now: Instant) -> Option<Instant> {
         self.refusals.clear();
         self.source.take_if(|_| cluster_id != self.cluster_id);
+        // A stranger must not retire what the former cluster has listed.
+        self.own_listed.retain(|_, is_listed| !*is_listed || cluster_id == self.cluster_id);
         self.cluster_id = cluster_id;
         let first = *self.first_list_at.get_or_insert(now + FIRST_LIST_DELAY);
         (self.follows != Some(false)).then(|| match &self.source {

@@ -130,8 +130,11 @@ export class Membership {
   /** Records an open session. */
   opened(clusterId: bigint, now: number): void {
     this.#firstAskAt ??= now + FIRST_ASK_MS;
-    if (clusterId !== this.#clusterId) this.#source = undefined;
+    if (clusterId === this.#clusterId) return;
+    this.#source = undefined;
     this.#clusterId = clusterId;
+    // A stranger must not retire what the former cluster has listed.
+    for (const [each, isGone] of this.#isGone) if (!isGone) this.#isGone.delete(each);
   }
 
   // --- learning ---------------------------------------------------------------------------------

@@ -194,6 +194,7 @@ final class Route {
     long welcomed(long shownId, long now) {
         refusals.clear();
         source = shownId == clusterId ? source : null;
+        ownListed.values().removeIf(isListed -> isListed && shownId != clusterId); // A stranger must not retire them.
         clusterId = shownId;
         firstListAt = Math.min(firstListAt, now + FIRST_LIST_DELAY);
         boolean asks = options.follow() == null ? own.size() > 1 : options.follow();
