@@ -100,6 +100,7 @@ FEATURES = {
         ),
         *_real("test_old_disks", "a_disk_that_is_mounted_again"),
         *_real("test_clones", "a_clone_of_a_running_member"),
+        *_real("test_missing_mounts", "a_forgotten_bind_mount", "old_data_below"),
     ),
     "slow, full and damaged disks": (
         *_real("test_stalled_disk", "a_member_serves_while_its_disk_does_not_answer[ext4"),
@@ -157,6 +158,7 @@ FEATURES = {
     "zetcdctl": (
         *_real("test_zetcdctl", "both_protocols", "a_snapshot_over", "watch_runs_a_program"),
         *_real("test_zetcdctl_quick", "both_paths_print_the_same"),
+        *_real("test_zetcdctl_sent_writes", "a_write_whose_connection_is_lost"),
         *_real("test_zetcdctl_scripts", "the_job_gets_a_signal_once"),
         *_real("test_zetcd_bench", "a_signal_ends_the_member"),
     ),
@@ -176,7 +178,11 @@ FEATURES = {
         *_real("native_clients/test_python_package", "the_client_alone"),
         *_real("python_client/test_recipes", "a_cache_lists_in_pages", "a_registration_returns"),
         *_real("python_client/test_lead", "a_deleted_key"),
-        *_real("python_client/test_testing", "the_fixtures_work"),
+        *_real(
+            "python_client/test_twins", "a_removed_member_that_starts_afresh_gets_no_request[tcp"
+        ),
+        *_real("native_clients/test_directory", "one_call_gives"),
+        *_real("python_client/test_testing", "the_fixtures_work", "running_clients_see_a_restore"),
         *_real("test_fence", "a_put_that_timed_out"),
     ),
     "the previous release, and a sample of each stored format": (
