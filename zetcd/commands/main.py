@@ -19,6 +19,7 @@ lazy import zmq
 from zetcd import __version__
 from zetcd.commands.lean_start import collector_paused, import_now, import_structlog_without_rich
 from zetcd.commands.output import finish_output
+from zetcd.commands.repeated_options import refuse_repeats
 from zetcd.common.compiled import kind_of_modules
 from zetcd.errors import ConfigError, ExitCode, Problem, require_asserts
 from zetcd.runtime.processes.core_files import forbid_core_files
@@ -74,6 +75,13 @@ class LazyGroup(click.Group):
             module, attribute = _LAZY_COMMANDS[cmd_name]
             return cast(click.Command, getattr(import_module(module), attribute))
         return super().get_command(ctx, cmd_name)
+
+    def resolve_command(
+        self, ctx: click.Context, args: list[str]
+    ) -> tuple[str | None, click.Command | None, list[str]]:
+        if not ctx.resilient_parsing:
+            refuse_repeats(args[0], args[1:])
+        return super().resolve_command(ctx, args)
 
     def __call__(self, *arguments: Any, **settings: Any) -> NoReturn:  # noqa: ANN401 - click's own signature
         """Run as the program. A full disk is no bug, so it gets a message instead of a traceback."""

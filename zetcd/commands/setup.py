@@ -177,7 +177,10 @@ def join_command(host: Host, place: MemberAddress, secret_file: Path, replace: s
 @click.command("grant")
 @click.argument("name")
 @click.option(
-    "--prefix", help="Key prefix that the application is allowed to access, such as /shop/."
+    "--prefix",
+    "prefixes",
+    multiple=True,
+    help="Key prefix that the application is allowed to access, such as /shop/. Can be repeated.",
 )
 @click.option(
     "--admin",
@@ -201,7 +204,7 @@ def join_command(host: Host, place: MemberAddress, secret_file: Path, replace: s
 def grant_command(  # noqa: PLR0913 - one for each option
     name: str,
     *,
-    prefix: str | None,
+    prefixes: tuple[str, ...],
     admin: bool,
     read_only: bool,
     days: int,
@@ -212,11 +215,11 @@ def grant_command(  # noqa: PLR0913 - one for each option
 
     Run this command on a member that was set up with init or join. To renew the certificates, run the command again.
     """
-    if admin == (prefix is not None) or (admin and read_only):
+    if admin == bool(prefixes) or (admin and read_only):
         raise click.UsageError("specify either --prefix, optionally with --read-only, or --admin")
     with on_host(directory) as host:
         output = (out or Path(name)).absolute()
-        keys = None if prefix is None else os.fsencode(prefix)
+        keys = tuple(map(os.fsencode, dict.fromkeys(prefixes)))
         grant(host, Grant(name, keys, read_only, days, output))
 
 

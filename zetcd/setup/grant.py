@@ -1,4 +1,4 @@
-"""Implements ``zetcd grant``, which gives an application or a person access to a key prefix or to the whole cluster.
+"""Implements ``zetcd grant``, which gives an application or a person access to key prefixes or to the whole cluster.
 
 The command creates a user, a role of the same name, and a directory containing the credentials.
 
@@ -44,25 +44,23 @@ class Grant(NamedTuple):
     """Describes the access to grant to an application."""
 
     name: str
-    #: The key prefix, or None for an administrator.
-    prefix: bytes | None
+    #: The key prefixes. An administrator has none.
+    prefixes: tuple[bytes, ...]
     is_read_only: bool
     days: int
     directory: Path
 
     @property
-    def permission(self) -> Permission | None:
-        """The permission to grant to the application's role, or None for an administrator."""
-        if self.prefix is None:
-            return None
+    def permissions(self) -> list[Permission]:
+        """The permissions to grant to the application's role."""
         kind = PermissionType.READ if self.is_read_only else PermissionType.READWRITE
-        return Permission(kind, self.prefix, prefix_end(self.prefix))
+        return [Permission(kind, each, prefix_end(each)) for each in self.prefixes]
 
 
 def grant(host: Host, order: Grant) -> None:
     """Grant an application access, or renew its certificate."""
     check_name("NAME", order.name)
-    if order.prefix == b"":
+    if b"" in order.prefixes:
         raise SetupError(
             "--prefix must not be empty; specify a key prefix such as /shop/", ExitCode.USAGE
         )
@@ -82,9 +80,9 @@ def grant(host: Host, order: Grant) -> None:
         if not has_role:
             client.role_add(order.name)
         client.user_grant_role(order.name, order.name)
-        if wanted := order.permission:
+        for wanted in order.permissions:
             client.role_grant_permission(order.name, wanted.type, wanted.key, wanted.range_end)
-        else:
+        if not order.prefixes:
             client.user_grant_role(order.name, ROOT)
         expires = _write_files(output, secret, order, members)
     _print_summary(order, members, expires)
@@ -102,8 +100,10 @@ def _check_name_is_free(client: Client, order: Grant, *, has_user: bool, has_rol
         return
     permissions = client.role_get(name).permissions if has_role else ()
     is_admin = ROOT in client.user_get(name).roles
-    is_same = (order.permission in permissions) if order.permission else is_admin and has_role
-    is_unfinished = not (permissions or is_admin) and exists(order.directory / _OWNER_FILE)
+    wanted = order.permissions
+    is_same = all(each in permissions for each in wanted) if wanted else is_admin and has_role
+    is_partial = not is_admin and all(each in wanted for each in permissions)
+    is_unfinished = is_partial and exists(order.directory / _OWNER_FILE)
     if name == ROOT or not (is_same or is_unfinished):
         raise SetupError(
             f"the name {name} is already in use with different permissions; choose another name, or change the "
@@ -151,11 +151,8 @@ def _write_files(
 
 def _print_summary(order: Grant, members: Sequence[Member], expires: float) -> None:
     verb = "read" if order.is_read_only else "read and write"
-    access = (
-        "administer the cluster"
-        if order.prefix is None
-        else f"{verb} keys with the prefix {order.prefix.decode(errors='replace')!r}"
-    )
+    prefixes = " or ".join(repr(each.decode(errors="replace")) for each in order.prefixes)
+    access = f"{verb} keys with the prefix {prefixes}" if prefixes else "administer the cluster"
     has_password = exists(order.directory / "password")
     password = (
         "stored in the file 'password'" if has_password else "issued when access was first granted"

@@ -93,12 +93,13 @@ class Cluster:
         """Like `client`, but for asyncio."""
         return AsyncClient(self.endpoints, options=self._options())
 
-    def grant(self, name: str, prefix: str, *, read_only: bool = False) -> Path:
+    def grant(self, name: str, *prefixes: str, read_only: bool = False) -> Path:
         """Run ``zetcd grant``, and return the directory to pass to `Client.from_directory`."""
         if not self._has_logins:
             raise ClusterError("a grant needs a cluster with logins: use Cluster(logins=True)")
         directory = self._home.parent / "grants" / name
-        options = [f"--prefix={prefix}", f"--dir={self._home}", f"--out={directory}"]
+        options = [f"--dir={self._home}", f"--out={directory}"]
+        options += [f"--prefix={each}" for each in prefixes]
         options += ["--read-only"] if read_only else []
         done = subprocess.run(  # noqa: S603 - our own module
             [sys.executable, "-Pm", "zetcd", "grant", *options, "--", name],

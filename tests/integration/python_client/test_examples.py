@@ -38,7 +38,8 @@ def test_the_examples_stay_within_the_prefix_of_their_grant(secured):
         EXAMPLES / "service_discovery.py", "register", "a:80", CREDENTIALS=web
     ) as instance:
         assert instance.stdout.readline() == "registered\n"
-    with running(EXAMPLES / "service.py", secured.grant("service", "s"), "one") as service:
+    directory = secured.grant("service", "services/", "settings/", "scheduler/")
+    with running(EXAMPLES / "service.py", directory, "one") as service:
         assert service.stdout.readline().startswith("one leads")
     settings = str(secured.grant("settings", "/config/", read_only=True))
     with gunicorn(EXAMPLES / "live_config.py", CREDENTIALS=settings) as post:

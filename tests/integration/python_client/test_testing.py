@@ -94,6 +94,18 @@ def test_a_grant_is_limited_to_its_prefix(secured):
         secured.grant("a b", "/shop/")
 
 
+def test_a_grant_covers_every_prefix(secured):
+    secured.grant("many", "a/")  # This is also what an interrupted grant leaves.
+    for _ in range(2):
+        directory = secured.grant("many", "a/", "b/", "c/")
+    with pytest.raises(ClusterError, match="different permissions"):
+        secured.grant("many", "a/", "d/")
+    with Client.from_directory(directory, timeout=PATIENCE_SECONDS) as client:
+        assert [client.get_value(each) for each in ("a/1", "b/1", "c/1")] == [None] * 3
+        with pytest.raises(PermissionDenied):
+            client.get("d/1")
+
+
 @pytest.mark.parametrize("zetcd_cluster", [{"members": 3, "logins": True}], indirect=True)
 def test_running_clients_see_a_restore(zetcd_cluster, tmp_path):
     told = queue.Queue()

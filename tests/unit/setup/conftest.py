@@ -12,8 +12,14 @@ from zetcd.setup.host import Host
 @pytest.fixture
 def init(tmp_path):
     (tmp_path / "archive").mkdir()
-    place = ("--dir", tmp_path / "a", "--address", "127.0.0.1", "--port", free_base_port(4))
-    return lambda *more: zetcd("init", "--archive", tmp_path / "archive", *place, *more)
+    place = ("--dir", tmp_path / "a", "--port", free_base_port(4))
+    defaults = {"--archive": tmp_path / "archive", "--address": "127.0.0.1"}
+
+    def run(*more):
+        kept = [f"{name}={value}" for name, value in defaults.items() if name not in more]
+        return zetcd("init", *kept, *place, *more)
+
+    return run
 
 
 @pytest.fixture
