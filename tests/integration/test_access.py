@@ -6,6 +6,7 @@ import http.client
 import json
 import os
 import re
+import shlex
 import shutil
 import ssl
 import subprocess
@@ -17,6 +18,7 @@ import pytest
 
 from tests.integration import sites
 from tests.integration.cluster import wait_until
+from zetcd.client import Client
 from zetcd.core.archive.summary import last_proof
 from zetcd.errors import AuthFailed, ExitCode, UserEmpty
 
@@ -76,6 +78,19 @@ def assert_json_clients_need_the_password(site):
         client.get(b"/shop/1")
 
 
+def assert_a_second_directory_works_as_printed():
+    printed = subprocess.run(
+        [*ZETCD, "grant", "shop", "--prefix=/shop/", "--out=again", "--dir=a"],
+        capture_output=True,
+        text=True,
+        check=True,
+    ).stdout
+    (copy,) = re.findall(r"cp FIRST_DIRECTORY.*", printed)
+    subprocess.run(shlex.split(copy.replace("FIRST_DIRECTORY", "shop")), check=True)
+    with Client.from_directory("again", timeout=60) as client:
+        assert client.get("/shop/1").count == 1
+
+
 def assert_administrators_can_log_in(site):
     for _ in range(2):
         site.type("a", "grant ann --admin")
@@ -124,6 +139,7 @@ def assert_a_proof_is_due_now_and_then_every_90_days(site):
 def test_credentials_and_proofs_on_one_member(site):
     """The checks share a member, because starting one takes longer than any of them."""
     assert_json_clients_need_the_password(site)
+    assert_a_second_directory_works_as_printed()
     assert_administrators_can_log_in(site)
     assert_a_proof_needs_the_archived_keys(site)
     assert_a_proof_is_due_now_and_then_every_90_days(site)

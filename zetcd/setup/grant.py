@@ -13,6 +13,7 @@ from __future__ import annotations
 
 import json
 import secrets
+import shlex
 import time
 from collections.abc import Sequence
 from datetime import UTC, datetime
@@ -149,13 +150,31 @@ def _write_files(
     return expires
 
 
+def _how_to_add_password(order: Grant) -> str:
+    """The cluster stores only a hash, and a new password would lock out the running application."""
+    file = shlex.quote(str(order.directory / "password"))
+    return (
+        "This directory has no password, because only a user's first grant writes it. Copy it from that directory:\n"
+        f"  cp FIRST_DIRECTORY/password {file}\n"
+        "If it is lost, set a new one, which locks out clients that use the old one, and save it in that file:\n"
+        f"  zetcdctl user passwd {order.name}"
+    )
+
+
 def _print_summary(order: Grant, members: Sequence[Member], expires: float) -> None:
     verb = "read" if order.is_read_only else "read and write"
     prefixes = " or ".join(repr(each.decode(errors="replace")) for each in order.prefixes)
     access = f"{verb} keys with the prefix {prefixes}" if prefixes else "administer the cluster"
     has_password = exists(order.directory / "password")
+    calls = (
+        "One call does both"
+        if has_password
+        else "Once you have added it (see below), one call does both"
+    )
     password = (
-        "stored in the file 'password'" if has_password else "issued when access was first granted"
+        "Use the password stored in the file 'password'. It does not expire."
+        if has_password
+        else _how_to_add_password(order)
     )
     urls, path = admin.client_urls(members), json.dumps(str(order.directory), ensure_ascii=False)
     print_line(
@@ -165,12 +184,12 @@ def _print_summary(order: Grant, members: Sequence[Member], expires: float) -> N
         "  JSON clients, such as Patroni: the same URLs\n"
         "    use ca.crt, anonymous.crt and anonymous.key, and log in with the password\n"
         f"  native clients: {','.join(map(native_url, urls))}\n"
-        "    use members.pub, and log in with the password. One call does both:\n"
+        f"    use members.pub, and log in with the password. {calls}:\n"
         f"    Python: Client.from_directory({path})\n"
         f"    Go: zetcd.FromDirectory({path}, zetcd.Config{{}})\n"
         f"    TypeScript: Client.fromDirectory({path})\n"
         "  the console: run zetcdctl console, and sign in with the password\n"
-        f"Use the password {password}. It does not expire.\n"
+        f"{password}\n"
         f"The certificates expire on {datetime.fromtimestamp(expires, UTC):%Y-%m-%d}; "
         "run this command again to renew them.\n"
         f"To revoke the access, run: zetcdctl user delete {order.name}"
