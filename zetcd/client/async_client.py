@@ -16,7 +16,7 @@ from __future__ import annotations
 import asyncio
 import time
 from collections.abc import Awaitable, Callable
-from contextlib import AbstractAsyncContextManager
+from functools import partial
 from typing import cast
 
 from zetcd.client.arguments import as_bytes, as_seconds, wrong_type
@@ -28,8 +28,9 @@ from zetcd.client.requests import Request, Response
 from zetcd.client.watch_stream import WatchStream
 from zetcd.errors import Canceled, InvalidArgument, ZetcdError
 lazy from zetcd.client.async_lead import lead
-lazy from zetcd.client.async_lock import AsyncLock, held_lock
+lazy from zetcd.client.async_lock import held_lock
 lazy from zetcd.client.leadership import Candidacy, Leadership
+lazy from zetcd.client.leased_lock import AsyncLeasedLock
 
 
 class WrongLoop(InvalidArgument, RuntimeError):
@@ -90,17 +91,19 @@ class AsyncClient(AsyncCalls):
 
     def lock(
         self, name: bytes | str, *, ttl: int = 60, timeout: float | None = None
-    ) -> AbstractAsyncContextManager[AsyncLock]:
+    ) -> AsyncLeasedLock:
         """Hold the lock ``name`` during an ``async with`` block, with a lease of its own that lasts ``ttl`` seconds.
 
-        The block waits for the lock for up to ``timeout`` seconds, by default without a limit. Each call is a new
-        contender, so a block inside another one for the same name waits too.
+        The block waits for the lock for up to ``timeout`` seconds, by default without a limit. Threads and tasks
+        can share the returned object, and its holder can nest blocks. A block on a second object waits like any other.
 
         Raises:
             DeadlineExceeded: the lock did not become available in time.
             SessionExpired: the lease expired while waiting.
         """
-        return held_lock(self, as_bytes("name", name), ttl, as_seconds(timeout))
+        return AsyncLeasedLock(
+            partial(held_lock, self, as_bytes("name", name), ttl, as_seconds(timeout))
+        )
 
     async def lead[T](
         self,

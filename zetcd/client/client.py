@@ -16,7 +16,7 @@ import math
 import time
 import weakref
 from collections.abc import Callable, Sequence
-from contextlib import AbstractContextManager
+from functools import partial
 from typing import Final
 
 from zetcd.client.arguments import WrongType, as_bytes, as_seconds, check_function
@@ -31,7 +31,8 @@ from zetcd.client.watch_stream import WatchStream
 from zetcd.errors import Canceled, ZetcdError
 lazy from zetcd.client.lead import lead
 lazy from zetcd.client.leadership import Candidacy, Leadership
-lazy from zetcd.client.lock import Lock, held_lock
+lazy from zetcd.client.leased_lock import LeasedLock
+lazy from zetcd.client.lock import held_lock
 
 #: The maximum time that a call can overrun its deadline, even if an exception during I/O processing caused the session
 #: to lose track of it.
@@ -82,19 +83,19 @@ class Client(Calls):
         self._complete([each for each in calls if isinstance(each, Call)])
         return [(each.error or each.unwrap()) if isinstance(each, Call) else each for each in calls]
 
-    def lock(
-        self, name: bytes | str, *, ttl: int = 60, timeout: float | None = None
-    ) -> AbstractContextManager[Lock]:
+    def lock(self, name: bytes | str, *, ttl: int = 60, timeout: float | None = None) -> LeasedLock:
         """Hold the lock ``name`` during a ``with`` block, with a lease of its own that lasts ``ttl`` seconds.
 
-        The block waits for the lock for up to ``timeout`` seconds, by default without a limit. Each call is a new
-        contender, so a block inside another one for the same name waits too.
+        The block waits for the lock for up to ``timeout`` seconds, by default without a limit. Threads and tasks
+        can share the returned object, and its holder can nest blocks. A block on a second object waits like any other.
 
         Raises:
             DeadlineExceeded: the lock did not become available in time.
             SessionExpired: the lease expired while waiting.
         """
-        return held_lock(self, as_bytes("name", name), ttl, as_seconds(timeout))
+        return LeasedLock(
+            partial(held_lock, self, as_bytes("name", name), ttl, as_seconds(timeout))
+        )
 
     def lead[T](
         self,

@@ -24,6 +24,7 @@ from zetcd.client.txn import Conditions, create_revision
 from zetcd.common.scalars import LeaseID, Revision
 from zetcd.errors import (
     Compacted,
+    DeadlineExceeded,
     ElectionNoLeader,
     ElectionNotLeader,
     LeaseNotFound,
@@ -306,8 +307,14 @@ def _wait_for_predecessors(
         if not found.kvs:
             return
         _warn_if_foreign(contender.name, found.kvs[0])
+        ahead = found.kvs[0].key
         with contextlib.suppress(Compacted):
-            yield from _wait_deleted(found.kvs[0].key, found.header.revision, check)
+            try:
+                yield from _wait_deleted(ahead, found.header.revision, check)
+            except DeadlineExceeded as error:
+                raise DeadlineExceeded(
+                    f"timed out waiting for the lock or election {contender.name!r}, behind the key {ahead!r}"
+                ) from error
 
 
 def _warn_if_foreign(name: bytes, ahead: KeyValue) -> None:

@@ -64,6 +64,58 @@ def test_a_lock_excludes_others_and_leaves_no_lease_behind(client):
     assert set(client.leases().leases) <= leases
 
 
+def test_one_lock_object_serves_many_blocks_and_threads(client):
+    kept, leases = client.lock("kept"), set(client.leases().leases)
+
+    def increment(_):
+        with kept as outer:
+            with kept as inner:
+                count = int(client.get_value("m", 0))
+            assert (inner, outer.is_held) == (outer, True)
+            client.put("m", str(count + 1))
+
+    with ThreadPoolExecutor(4) as pool:
+        list(pool.map(increment, range(12)))
+        lock = pool.submit(kept.__enter__).result()
+    assert client.get_value("m") == b"12"
+    with pytest.raises(DeadlineExceeded, match="b'kept'"), client.lock("kept", timeout=0):
+        pytest.fail("two callers hold the lock")
+    kept.__exit__(None, None, None)  # A framework may end a block on another thread.
+    assert not lock.is_held
+    assert set(client.leases().leases) <= leases
+    with pytest.raises(AttributeError, match=r"with client\.lock"):
+        kept.acquire()
+
+
+def test_a_block_that_lost_its_lock_does_not_end_the_next_one(client):
+    kept = client.lock("lost")
+    with ThreadPoolExecutor(1) as pool:
+        with kept as first:
+            client.delete(first.key)
+            second = pool.submit(kept.__enter__).result()
+        assert client.leader("lost").key == second.key
+        pool.submit(kept.__exit__, None, None, None).result()
+    assert client.leader("lost") is None
+
+
+def test_one_lock_object_serves_many_tasks(endpoints):
+    async def main():
+        async def increment():
+            async with kept, kept:
+                await client.put("t", str(int(await client.get_value("t", 0)) + 1))
+
+        async with AsyncClient(endpoints, timeout=PATIENCE_SECONDS) as client:
+            await client.delete("t")
+            kept = client.lock("tasks")
+            await asyncio.gather(*(increment() for _ in range(5)))
+            await increment()
+            assert (await client.get_value("t"), await client.leader("tasks")) == (b"6", None)
+            with pytest.raises(TypeError, match=r"async with client\.lock"):
+                await kept
+
+    asyncio.run(main())
+
+
 def test_the_short_forms_with_asyncio(client, endpoints):
     async def main():
         async def enter(**options):
