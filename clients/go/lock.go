@@ -284,6 +284,7 @@ func (c *Client) Leader(ctx context.Context, name string) (*KeyValue, error) {
 	if len(found.KVs) == 0 {
 		return nil, ErrElectionNoLeader
 	}
+	c.warnIfStranger(name, &found.KVs[0])
 	return &found.KVs[0], nil
 }
 

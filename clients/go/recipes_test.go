@@ -197,6 +197,13 @@ func liveStranger(t *testing.T, config Config, name string) {
 	if err := <-ended; err != nil || log.count("no contender's") != 1 {
 		t.Errorf("%v, with %d warnings", err, log.count("no contender's"))
 	}
+	must(other.Put(t.Context(), name+"-plain/key", ""))
+	for range 2 {
+		must(c.Leader(t.Context(), name+"-plain"))
+	}
+	if count := log.count("key=" + name + "-plain/key"); count != 1 {
+		t.Errorf("%d warnings of a leader that is no contender", count)
+	}
 }
 
 func TestARegistrationWritesAFailedUpdateLater(t *testing.T) {

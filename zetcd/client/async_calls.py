@@ -15,7 +15,7 @@ from zetcd.client.async_update import compare_and_swap
 from zetcd.client.async_users import AsyncUserCalls
 from zetcd.client.async_watch import AsyncWatch, AsyncWatchCalls
 from zetcd.client.options import RENEW_RETRY_SECONDS, RENEW_SHARE
-from zetcd.client.recipe import leader_request
+from zetcd.client.recipe import leader_in, leader_request
 from zetcd.client.requests import (
     DeleteOptions,
     PutOptions,
@@ -491,8 +491,8 @@ class AsyncCalls(AsyncWatchCalls, AsyncUserCalls):
 
     async def leader(self, name: bytes | str, *, timeout: float | None = None) -> KeyValue | None:
         """Return the key and value of the leader of the election ``name``, or None if it has no leader."""
-        found = await self.call(leader_request(as_bytes("name", name)), RangeResponse, timeout)
-        return found.kvs[0] if found.kvs else None
+        name = as_bytes("name", name)
+        return leader_in(name, await self.call(leader_request(name), RangeResponse, timeout))
 
     async def cache_prefix(
         self,

@@ -12,7 +12,7 @@ from typing import Final, Unpack, overload
 from zetcd.client.arguments import as_bytes, as_seconds, wrong_type
 from zetcd.client.base import ClientBase
 from zetcd.client.options import RENEW_RETRY_SECONDS, RENEW_SHARE
-from zetcd.client.recipe import leader_request
+from zetcd.client.recipe import leader_in, leader_request
 from zetcd.client.requests import (
     DeleteOptions,
     PutOptions,
@@ -481,8 +481,8 @@ class Calls(WatchCalls, UserCalls):
 
     def leader(self, name: bytes | str, *, timeout: float | None = None) -> KeyValue | None:
         """Return the key and value of the leader of the election ``name``, or None if it has no leader."""
-        found = self.call(leader_request(as_bytes("name", name)), RangeResponse, timeout)
-        return found.kvs[0] if found.kvs else None
+        name = as_bytes("name", name)
+        return leader_in(name, self.call(leader_request(name), RangeResponse, timeout))
 
     def cache_prefix(
         self,

@@ -191,16 +191,24 @@ def leader_request(name: bytes) -> RangeRequest:
     return _oldest(name + b"/")
 
 
+def leader_in(name: bytes, found: RangeResponse) -> KeyValue | None:
+    """Return the leader's key from the response to `leader_request`, or None if there is no leader."""
+    if not found.kvs:
+        return None
+    _warn_if_foreign(name, found.kvs[0])
+    return found.kvs[0]
+
+
 def find_leader(name: bytes) -> Generator[Step, StepResult, KeyValue]:
     """Return the leader's key and value.
 
     Raises:
         ElectionNoLeader: the election has no leader.
     """
-    found = yield from _read(leader_request(name))
-    if not found.kvs:
+    leader = leader_in(name, (yield from _read(leader_request(name))))
+    if leader is None:
         raise ElectionNoLeader
-    return found.kvs[0]
+    return leader
 
 
 def observe(name: bytes) -> Generator[Step, StepResult]:
@@ -413,6 +421,7 @@ __all__ = [
     "abandon",
     "acquire",
     "find_leader",
+    "leader_in",
     "leader_request",
     "observe",
     "proclaim",

@@ -204,7 +204,7 @@ export class Client {
 
   /** Returns the key and value of an election's current leader, or undefined if there is no leader. */
   async leader(name: Bytes, options: CallOptions = {}): Promise<KeyValue | undefined> {
-    return findLeader(this, name, only("leader", options, CALL_OPTIONS));
+    return findLeader(this.#context, name, only("leader", options, CALL_OPTIONS));
   }
 
   /**

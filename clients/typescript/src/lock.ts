@@ -9,7 +9,7 @@ import type { Client, WatchOptions } from "./client.js";
 import { invalidArgument, WatchCompactedError, ZetcdError } from "./errors.js";
 import { Lease } from "./lease.js";
 import type { Compare, KeyValue, TxnResponse } from "./messages.js";
-import { CALL_OPTIONS, milliseconds, split, type CallOptions } from "./options.js";
+import { CALL_OPTIONS, milliseconds, split, type CallOptions, type Settings } from "./options.js";
 import { bytesOf, compare, op, type Txn } from "./requests.js";
 import type { Bytes } from "./schema.js";
 import { FailureLog, warnOfStranger } from "./warnings.js";
@@ -218,7 +218,7 @@ export class Contender {
     }
     const first = firstOf(response, 1);
     if (first?.createRevision === this.#token) return true;
-    if (first !== undefined) this.#warnIfStranger(first);
+    if (first !== undefined) warnIfStranger(this.context.settings, this.#prefix, first);
     return false;
   }
 
@@ -243,17 +243,11 @@ export class Contender {
   }
 
   #keyOf(leaseId: bigint): Buffer {
-    return Buffer.concat([this.#prefix, Buffer.from(leaseId.toString(16))]);
-  }
-
-  /** A key that is no contender's still counts, as in etcd's recipes. */
-  #warnIfStranger({ key, lease }: KeyValue): void {
-    if (key.equals(this.#keyOf(lease))) return;
-    warnOfStranger(this.context.settings, this.#prefix.subarray(0, -1).toString(), key.toString());
+    return contenderKey(this.#prefix, leaseId);
   }
 
   async #deleted(ahead: KeyValue, revision: bigint, end: CallOptions): Promise<void> {
-    this.#warnIfStranger(ahead);
+    warnIfStranger(this.context.settings, this.#prefix, ahead);
     const options = { ...end, startRevision: revision + 1n, filters: ["NOPUT"], progressNotify: true } as const;
     try {
       for await (const _ of await this.#client.watch(ahead.key, options)) return;
@@ -264,9 +258,22 @@ export class Contender {
   }
 }
 
+function contenderKey(prefix: Buffer, leaseId: bigint): Buffer {
+  return Buffer.concat([prefix, Buffer.from(leaseId.toString(16))]);
+}
+
+/** A key that is no contender's still counts, as in etcd's recipes. */
+function warnIfStranger(settings: Settings, prefix: Buffer, { key, lease }: KeyValue): void {
+  if (key.equals(contenderKey(prefix, lease))) return;
+  warnOfStranger(settings, prefix.subarray(0, -1).toString(), key.toString());
+}
+
 /** Returns the leader's key and value, or undefined if there is no leader. */
-export async function findLeader(client: Client, name: Bytes, options: CallOptions): Promise<KeyValue | undefined> {
-  return (await client.range(prefixOf(name), { ...OLDEST, ...options })).kvs[0];
+export async function findLeader(context: Context, name: Bytes, options: CallOptions): Promise<KeyValue | undefined> {
+  const prefix = prefixOf(name);
+  const [leader] = (await context.client.range(prefix, { ...OLDEST, ...options })).kvs;
+  if (leader !== undefined) warnIfStranger(context.settings, prefix, leader);
+  return leader;
 }
 
 /**

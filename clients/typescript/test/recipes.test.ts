@@ -201,6 +201,9 @@ describe("recipes", suite, () => {
     assert.equal(await client.tryLock(name), undefined);
     await registration.close();
     assert.deepEqual([await result, named], ["led", [`${name}/host-1`]]);
+    await other.put(`${name}-plain/key`, "");
+    await Promise.all([client.leader(`${name}-plain`), client.leader(`${name}-plain`)]);
+    assert.deepEqual(named.slice(1), [`${name}-plain/key`]);
   });
 
   it("refuses bad arguments", async () => {

@@ -116,6 +116,14 @@ def test_one_lock_object_serves_many_tasks(endpoints):
     asyncio.run(main())
 
 
+def test_a_leader_that_is_no_contender_is_named_once(client, caplog, endpoints):
+    name = f"chief-{endpoints.partition(':')[0]}"
+    client.put(f"{name}/config", "plain")
+    assert [client.leader(name).value for _ in range(2)] == [b"plain"] * 2
+    (warning,) = caplog.messages
+    assert f"{name}/config" in warning
+
+
 def test_the_short_forms_with_asyncio(client, endpoints):
     async def main():
         async def enter(**options):
