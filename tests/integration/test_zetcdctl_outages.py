@@ -12,7 +12,7 @@ from tests.wording import mentions
 from zetcd import testing
 from zetcd.client import Client, LeaseSession
 from zetcd.commands.zetcdctl.main import run
-from zetcd.errors import NoLeader
+from zetcd.errors import DEADLINE_TEXT, NoLeader
 
 pytestmark = pytest.mark.integration
 
@@ -85,7 +85,7 @@ def test_a_watch_without_a_quorum_warns_and_resumes_over_both_protocols(cluster)
         for each in watches:
             assert mentions(each.lines(1)[0], "Warning", NoLeader.text, "--rev")
         for each in [stack.enter_context(each.started(*arguments)) for each in controls]:
-            assert (mentions(each.lines(1)[0], "Error", NoLeader.text), each.wait()) == (True, 1)
+            assert (each.lines(1), each.wait()) == ([f"Error: {DEADLINE_TEXT}: {NoLeader.text}"], 1)
         for each in others:
             cluster.restart(each)
         client.put("watched", "after")

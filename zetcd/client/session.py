@@ -581,7 +581,8 @@ class ClientSession:
     def _on_goaway(self, header: FrameHeader, body: memoryview, now: float) -> None:
         goaway = decode_goaway(body)
         pause = pause_after_goaway(self._rng, goaway, has_several=self.members.has_several)
-        error = Stopped(goaway.reason)
+        # Over the etcd API, a member without a leader ends the session in this way too.
+        error = NoLeader() if goaway.reason == NoLeader.text else Stopped(goaway.reason)
         self._end_connection(error, now, pause=pause, first_unread_id=goaway.first_unread_id)
 
     def _on_redirect(self, header: FrameHeader, body: memoryview, now: float) -> None:
