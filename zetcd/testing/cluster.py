@@ -112,13 +112,16 @@ class Cluster:
             raise ClusterError(f"zetcd grant failed: {done.stderr.strip()}")
         return directory
 
-    def snapshot(self) -> Path:
-        """Save a snapshot, and return its file, which is deleted with the cluster."""
+    def snapshot(self, *, allow_unconfirmed: bool = False) -> Path:
+        """Save a snapshot, and return its file, which is deleted with the cluster.
+
+        Without a quorum, pass ``allow_unconfirmed`` to save whatever a running member has.
+        """
         with (
             self.client() as client,
             tempfile.NamedTemporaryFile(suffix=".db", dir=self._home.parent, delete=False) as file,
         ):
-            client.save_snapshot(file.write)
+            client.save_snapshot(file.write, allow_unconfirmed=allow_unconfirmed)
         return Path(file.name)
 
     def restore(self, snapshot: str | os.PathLike[str]) -> None:
