@@ -94,6 +94,11 @@ class ClientOptions:
             raise InvalidArgument(field="endpoints", value=",".join(self.endpoints), limit=limit)
 
     @property
+    def _explains_errors(self) -> bool:
+        """Whether errors get the client's own details. Scripts compare zetcdctl's errors with etcdctl's."""
+        return self.client != "zetcdctl"
+
+    @property
     def lists_members(self) -> bool:
         """Whether the client asks for the member list, from which it decides whether to follow."""
         return len(self.endpoints) > 1 if self.follows_members is None else self.follows_members

@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+from collections.abc import Iterable
 from random import Random
 from typing import Final
 
@@ -10,6 +11,7 @@ from zetcd.client.connection import backoff_delay
 from zetcd.client.membership import Endpoints, Membership
 from zetcd.client.options import ClientOptions
 from zetcd.errors import Code, KeyHidden, ZetcdError
+from zetcd.messages.client import LEADERLESS, Welcome
 from zetcd.messages.lease import LeaseKeepAliveRequest
 
 #: The number of consecutive rejected requests after which the client tries another member.
@@ -118,6 +120,24 @@ class Liveness:
         self._written_at = now
         #: When the oldest lease renewal that has not succeeded was submitted.
         self._renewing_since = float("inf")
+        #: When the member last said that it has no leader. It repeats that at every ping interval.
+        self.leaderless_at = float("-inf")
+
+    @classmethod
+    def of_session(
+        cls, welcome: Welcome, options: ClientOptions, waiting: Iterable[Call], now: float
+    ) -> Liveness:
+        """Begin to track the member that sent ``welcome``, and that will receive the ``waiting`` calls."""
+        ping_interval = welcome.ping_interval_ms / 1000 or options.ping_interval
+        liveness = cls(ping_interval, welcome.dead_after_ms / 1000, now)
+        if LEADERLESS in welcome.features:
+            liveness.leaderless_at = now
+        for call in waiting:
+            liveness.record_call(call, now)
+        return liveness
+
+    def is_leaderless(self, now: float) -> bool:
+        return now - self.leaderless_at <= 2 * self.ping_interval
 
     def record_call(self, call: Call, now: float) -> None:
         if type(call.request) is LeaseKeepAliveRequest:

@@ -6,6 +6,7 @@ from collections.abc import Callable
 from typing import Final, cast
 
 from zetcd.client.requests import Response
+from zetcd.errors import ZetcdError, from_wire
 from zetcd.messages.client import ErrorBody, GoAway, Welcome
 from zetcd.messages.codec import DECODE_ERRORS, UnionDecoder, decoder_of
 from zetcd.messages.kv import KeyValue, RangeResponse
@@ -20,6 +21,12 @@ decode_welcome: Final = decoder_of(Welcome).decode
 decode_goaway: Final = decoder_of(GoAway).decode
 #: Invalid UTF-8 raises UnicodeDecodeError. Like msgspec's own errors, this is a subclass of ValueError.
 DECODE_FAILURES: Final = (ValueError, *DECODE_ERRORS)
+
+
+def error_in(body: memoryview) -> ZetcdError:
+    """Return the error in the body of an ERR frame."""
+    fields = decode_error(body)
+    return from_wire(fields.number, fields.code, fields.text, fields.retry, fields.detail)
 
 
 def join_parts(parts: list[KeyValue], last: Response) -> Response:

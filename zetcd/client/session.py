@@ -47,6 +47,7 @@ from zetcd.client.connection import (
     hello_frame,
     pause_after_goaway,
 )
+from zetcd.client.explanations import explained
 from zetcd.client.fence import Fence
 from zetcd.client.log import logger
 from zetcd.client.login import Login, is_auth_not_required
@@ -56,11 +57,11 @@ from zetcd.client.reconnects import Liveness, ReconnectPolicy
 from zetcd.client.requests import Request, Response
 from zetcd.client.responses import (
     DECODE_FAILURES,
-    decode_error,
     decode_goaway,
     decode_response,
     decode_watch,
     decode_welcome,
+    error_in,
     join_parts,
 )
 from zetcd.client.session_watches import SessionWatches, has_ordered_progress
@@ -79,7 +80,6 @@ from zetcd.errors import (
     Stopped,
     UnknownMessage,
     ZetcdError,
-    from_wire,
 )
 from zetcd.messages.auth import AuthenticateRequest, AuthenticateResponse
 from zetcd.messages.client import (
@@ -256,8 +256,7 @@ class ClientSession:
             if not call.is_done:
                 self._send(call, now)
 
-    def _succeed(self, call: Call, result: Response) -> None:
-        call.result = result
+    def _complete(self, call: Call) -> None:
         call.is_done = True
         if call is self.fence.call:
             self._fence_ended(call)
@@ -265,12 +264,14 @@ class ClientSession:
             self.completed.append(call)
 
     def _fail(self, call: Call, error: ZetcdError) -> None:
-        call.error = error
-        call.is_done = True
-        if call is self.fence.call:
-            self._fence_ended(call)
-        else:
-            self.completed.append(call)
+        call.error = self._explained(error, call.request)
+        self._complete(call)
+
+    def _explained(self, error: ZetcdError, request: object) -> ZetcdError:
+        if not self.options._explains_errors:
+            return error
+        is_leaderless = self._liveness.is_leaderless(self._last_iteration)
+        return explained(error, request, self._login.user, is_leaderless=is_leaderless)
 
     # --- fences -----------------------------------------------------------------------------------
 
@@ -371,10 +372,7 @@ class ClientSession:
         self.welcome = welcome
         self._lists.begin_session(self._endpoint, welcome.cluster_id, now)
         self._inflight_max = max(welcome.requests_inflight_max, 1)
-        ping_interval = welcome.ping_interval_ms / 1000 or self.options.ping_interval
-        self._liveness = Liveness(ping_interval, welcome.dead_after_ms / 1000, now)
-        for call in self._waiting:
-            self._liveness.record_call(call, now)
+        self._liveness = Liveness.of_session(welcome, self.options, self._waiting, now)
         self._revision = 0
         asks = not is_web(self._endpoint) or has_ordered_progress(welcome.server_version)
         self._progress_at = now + _PROGRESS_SECONDS if asks else _NEVER
@@ -436,7 +434,8 @@ class ClientSession:
         if self._leaving is not None:
             self._resume_writes()
         self._revision = result.header.revision
-        self._succeed(call, result)
+        call.result = result
+        self._complete(call)
         if self._waiting or not self._inflight_max:
             self._send_waiting(now)
 
@@ -451,8 +450,7 @@ class ClientSession:
             call.parts.extend(part.kvs)
 
     def _on_error(self, header: FrameHeader, body: memoryview, now: float) -> None:
-        fields = decode_error(body)
-        error = from_wire(fields.number, fields.code, fields.text, fields.retry, fields.detail)
+        error = error_in(body)
         stream = self.watches.streams.get(header.request_id)
         call = self._inflight.pop(header.request_id, None)
         if call is not None:
@@ -525,7 +523,7 @@ class ClientSession:
             self._inflight_max = 0
             self._send_waiting(now)
             return
-        self.watches.fail(stream, error)
+        self.watches.fail(stream, self._explained(error, stream.request))
         if isinstance(error, NoLeader):
             self._fail_over(error, now)
 
@@ -564,8 +562,10 @@ class ClientSession:
             return
         if stream.error is not None and self._login.should_retry(stream.error, stream.refusals):
             self._stream_refused(stream, stream.error, now)
-        else:
-            self.watches.received(stream, response)
+            return
+        if stream.error is not None:
+            stream.error = self._explained(stream.error, stream.request)
+        self.watches.received(stream, response)
 
     def _on_ping(self, header: FrameHeader, body: memoryview, now: float) -> None:
         self.outbox.append(pack_frame(_PONG, header.request_id))
@@ -586,6 +586,7 @@ class ClientSession:
         self._end_connection(error, now, pause=pause, first_unread_id=goaway.first_unread_id)
 
     def _on_redirect(self, header: FrameHeader, body: memoryview, now: float) -> None:
+        self._liveness.leaderless_at = now
         if not header.request_id and self.members.has_several:
             self.search_at = min(self.search_at, now)
 

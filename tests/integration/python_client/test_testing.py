@@ -8,7 +8,7 @@ import pytest
 from tests.integration.cluster import PATIENCE_SECONDS, has_ended, wait_until
 from tests.integration.python_client.programs import running
 from zetcd.client import Client, ClientOptions
-from zetcd.errors import InvalidArgument, PermissionDenied, UserEmpty
+from zetcd.errors import InvalidArgument, PermissionDenied, UserEmpty, ZetcdError
 from zetcd.runtime.lmdb.memory_directory import default_bases, memory_directories
 from zetcd.testing import Cluster, ClusterError
 
@@ -135,6 +135,51 @@ def test_running_clients_see_a_restore(zetcd_cluster, tmp_path):
         assert settings == {b"/shop/settings/a": b"kept"}
         assert told.get(timeout=PATIENCE_SECONDS) == "back"
         assert client.get_value("/shop/me") == b"draining"
+
+
+def test_a_denial_names_the_keys_and_the_user(secured):
+    directory = secured.grant("typo", "/shop/")
+    with Client.from_directory(directory, timeout=PATIENCE_SECONDS) as client:
+        for named, call in {
+            "key b'/shp/x'": lambda: client.put("/shp/x", "1"),
+            "prefix b'nightly/'": client.lock("nightly").__enter__,
+            "prefix b'/shop'": lambda: client.cache_prefix("/shop"),
+            "prefix b'boss/'": lambda: client.lead("boss", print),
+            "key b'me'": lambda: client.register("me"),
+            "key b'seen'": lambda: client.watch("seen"),
+        }.items():
+            with pytest.raises(PermissionDenied, match=f"{named}.*'typo'"):
+                call()
+    with Client.from_directory(
+        directory, endpoints=secured.http_endpoints, timeout=PATIENCE_SECONDS
+    ) as client:
+        for call in (client.get, client.watch):
+            with pytest.raises(PermissionDenied, match="key b'other'"):
+                call("other")
+    with (
+        Client.from_directory(directory, client="zetcdctl", timeout=PATIENCE_SECONDS) as client,
+        pytest.raises(PermissionDenied, match=f"^{PermissionDenied.text}$"),
+    ):
+        client.get("other")
+
+
+@pytest.mark.parametrize("zetcd_cluster", [3], indirect=True)
+def test_a_lost_quorum_is_named_and_can_be_rescued(zetcd_cluster):
+    survivor, *others = zetcd_cluster.members
+    with Client(survivor.endpoint, timeout=PATIENCE_SECONDS) as client:
+        client.put("k", "kept")
+        for each in others:
+            zetcd_cluster.kill(each)
+
+        def names_the_cause(call):
+            with pytest.raises(ZetcdError) as raised:
+                call("k", timeout=1)
+            return "no leader" in str(raised.value)
+
+        wait_until(lambda: names_the_cause(client.get_value), "a read names the cause")
+        wait_until(lambda: names_the_cause(client.leader), "an election names the cause")
+        zetcd_cluster.restore(zetcd_cluster.snapshot(allow_unconfirmed=True))
+        assert client.get_value("k") == b"kept"
 
 
 def test_mistakes_are_refused_at_once(zetcd_cluster):
