@@ -25,7 +25,8 @@ var endpointsLine = regexp.MustCompile(`(?m)^[ \t]*(?:export[ \t]+)?ETCDCTL_ENDP
 // that field is not read.
 func FromDirectory(path string, config Config) (*Client, error) {
 	if err := config.complete(path); err != nil {
-		cause := fmt.Errorf("zetcd: cannot use %q as a directory from zetcd grant: %w", path, err)
+		cause := fmt.Errorf("zetcd: cannot use %q as a directory from zetcd grant: %w; "+
+			"copy the whole directory, and let this user read its files", path, err)
 		return nil, failure(cause, codeInvalidArgument, RetryNever)
 	}
 	return New(config)
@@ -47,7 +48,7 @@ func (c *Config) complete(directory string) (err error) {
 	}
 	if c.Password == "" {
 		if c.Password, err = readText(filepath.Join(directory, "password")); err != nil {
-			return err
+			return fmt.Errorf("%w (only the user's first grant writes this file, so you can also set Config.Password)", err)
 		}
 	}
 	if c.Security == nil {

@@ -67,7 +67,11 @@ func TestAFileThatIsMissingOrUnusableIsNamed(t *testing.T) {
 			t.Helper()
 			_, err := FromDirectory(directory, Config{})
 			if harm != nil || err == nil || !strings.Contains(err.Error(), file) {
-				t.Errorf("%s: %v, %v", name, harm, err)
+				t.Fatalf("%s: %v, %v", name, harm, err)
+			}
+			if text := err.Error(); !strings.Contains(text, "copy the whole directory") ||
+				strings.Contains(text, "Config.Password") != (name == "password") {
+				t.Errorf("%s has the wrong remedy: %v", name, err)
 			}
 			return err
 		}

@@ -18,13 +18,28 @@ export function withDirectory(path: string, options: ClientOptions): ClientOptio
       endpoints: options.endpoints ?? endpointsIn(join(path, "client.env")),
       // The file says "NAME at CLUSTER".
       user: options.user ?? textOf(join(path, "owner")).trim().replace(/\s.*/s, ""),
-      password: options.password ?? textOf(join(path, "password")),
-      curve: options.curve ?? { serverKeysFile: join(path, "members.pub") },
+      password: options.password ?? passwordIn(join(path, "password")),
+      curve: options.curve ?? keysAt(join(path, "members.pub")),
     };
   } catch (error) {
     const message = `cannot use ${JSON.stringify(path)} as a directory from zetcd grant: ${messageOf(error)}`;
-    throw invalidArgument(message, error);
+    throw invalidArgument(`${message}; copy the whole directory, and let this user read its files`, error);
   }
+}
+
+function passwordIn(file: string): string {
+  try {
+    return textOf(file);
+  } catch (error) {
+    const advice = "only the user's first grant writes this file, so you can also set the password option";
+    throw new Error(`${messageOf(error)} (${advice})`, { cause: error });
+  }
+}
+
+/** Checks the file of the members' keys now, so that its error has the same remedy as the others. */
+function keysAt(serverKeysFile: string): { serverKeysFile: string } {
+  textOf(serverKeysFile);
+  return { serverKeysFile };
 }
 
 /** Returns the native URLs of the members that an environment file lists. */

@@ -49,6 +49,8 @@ describe("a directory from zetcd grant", () => {
       const assertNamed = () => {
         const isNamed = ({ reason, message }: ZetcdError) => reason === "InvalidArgument" && message.includes(file);
         assert.throws(() => Client.fromDirectory(directory.path), isNamed);
+        const remedy = name === "password" ? /password option.*copy the whole directory/ : /copy the whole directory/;
+        assert.throws(() => Client.fromDirectory(directory.path), remedy);
       };
       for (const text of name === "client.env" ? ["\n", "OTHER=1", "ETCDCTL_ENDPOINTS=db1"] : ["\n"]) {
         writeFileSync(file, text);
