@@ -322,7 +322,6 @@ func TestANewCacheWaitsForHiddenKeysAtOneMember(t *testing.T) {
 		}
 	}
 	first, second := startGateway(t, hiding), startGateway(t, hiding)
-	first.limits.Features = []string{featureNeedLeader}
 	c := startClient(t, Config{Timeout: 2 * time.Second, Logger: log.logger()}, first, second)
 	if cache := must(c.CachePrefix(t.Context(), "a")); cache.Len() != 1 || log.count("session ended") > 0 {
 		t.Errorf("it has %d keys, after %d sessions have ended", cache.Len(), log.count("session ended"))

@@ -4,12 +4,8 @@ import (
 	"context"
 	"iter"
 	"math"
-	"slices"
 	"time"
 )
-
-// featureNeedLeader is advertised by members that support [WithRequireLeader].
-const featureNeedLeader = "need-leader"
 
 // A stream is granted more credit once half of its initial credit has been consumed.
 const (
@@ -229,10 +225,6 @@ func (w *Watch) take(eventsMax int) (*WatchResponse, error) {
 func (w *Watch) openIfDue() {
 	s := w.client.session
 	if w.session != nil || w.err != nil || s == nil || len(w.queue) > creditMessagesStep {
-		return
-	}
-	if w.request.NeedLeader && !slices.Contains(s.limits.Features, featureNeedLeader) {
-		w.fail(ErrNotCapable.like("the version of the member does not know WithRequireLeader", RetryNever))
 		return
 	}
 	s.client.lastID++

@@ -25,7 +25,6 @@ from zetcd.client.log import FailureLog, logger, logging_failure
 from zetcd.client.requests import prefix_range
 from zetcd.common.scalars import Revision
 from zetcd.errors import KeyHidden, NotConnected, ZetcdError
-from zetcd.messages.client import NEED_LEADER
 from zetcd.messages.kv import EventType
 from zetcd.messages.watch import WatchResponse
 
@@ -201,11 +200,10 @@ class PrefixCache(_AcceptsText, Mapping[bytes, bytes]):
             self._note(self._values, values)
             self._values = values
             self._revision = revision
-        welcome = self._client._session.welcome
         self._watch = watch = self._client.watch_prefix(
             self._prefix,
             start_revision=revision + 1,
-            need_leader=welcome is not None and NEED_LEADER in welcome.features,
+            need_leader=True,
             timeout=self._timeout,
         )
         return watch

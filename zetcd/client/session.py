@@ -321,7 +321,7 @@ class ClientSession:
         stream = WatchStream(validate_and_encode(request)[0])
         self.watches.active[stream] = None
         if self.state is SessionState.READY:
-            self.watches.open(stream, self.welcome)
+            self.watches.open(stream)
         elif self.state is SessionState.IDLE:
             self._connect(now)
         return stream
@@ -336,7 +336,7 @@ class ClientSession:
         """
         response = stream.take()
         if stream.can_open and self.state is SessionState.READY:
-            self.watches.open(stream, self.welcome)
+            self.watches.open(stream)
         self.watches.grant(stream)
         return response
 
@@ -410,7 +410,7 @@ class ClientSession:
         self._ask_for_members(now)
         for stream in list(self.watches.active):
             if stream.can_open:
-                self.watches.open(stream, self.welcome)
+                self.watches.open(stream)
         self._send_waiting(now)
 
     def _on_response(self, header: FrameHeader, body: memoryview, now: float) -> None:
@@ -517,7 +517,7 @@ class ClientSession:
             stream.error = None
             self._log_in_after(stream_id, now)
             if self.state is SessionState.READY and stream.can_open:
-                self.watches.open(stream, self.welcome)
+                self.watches.open(stream)
             return
         if self._should_leave_learner(error):
             self._inflight_max = 0

@@ -10,8 +10,8 @@ from collections.abc import Callable
 from typing import Final
 
 from zetcd.client.watch_stream import WatchStream
-from zetcd.errors import NotCapable, ZetcdError
-from zetcd.messages.client import NEED_LEADER, FrameType, Welcome, pack_frame
+from zetcd.errors import ZetcdError
+from zetcd.messages.client import FrameType, pack_frame
 from zetcd.messages.codec import encode
 from zetcd.messages.watch import WatchCloseRequest, WatchProgressRequest, WatchResponse
 
@@ -41,16 +41,8 @@ class SessionWatches:
         #: The watches that have data to read or have just opened. The adapter removes them from this list.
         self.woken: list[WatchStream] = []
 
-    def open(self, stream: WatchStream, welcome: Welcome | None) -> None:
-        """Open a watch stream on the current connection. ``welcome`` is that connection's WELCOME message."""
-        assert welcome is not None
-        if stream.request.need_leader and NEED_LEADER not in welcome.features:
-            # This member would ignore ``need_leader``, so the watch would fail to report the loss of the leader.
-            self.fail(
-                stream,
-                NotCapable("the member is running a version that does not support need_leader"),
-            )
-            return
+    def open(self, stream: WatchStream) -> None:
+        """Open a watch stream on the current connection."""
         request = stream.open(self._new_id())
         self.streams[stream.stream_id] = stream
         self._outbox.append(pack_frame(_WATCH, stream.stream_id, encode(request)))

@@ -27,7 +27,6 @@ enum {
     CODE_INVALID_ARGUMENT = 3,
     CODE_DEADLINE_EXCEEDED = 4,
     CODE_RESOURCE_EXHAUSTED = 8,
-    CODE_FAILED_PRECONDITION = 9,
     CODE_UNAVAILABLE = 14
 };
 
@@ -220,8 +219,6 @@ struct zetcd {
     char *token;
     uint64_t login_id;
     int64_t request_bytes_max;
-    /** Whether the member supports the "need-leader" feature. */
-    bool knows_need_leader;
     /**
      * Set to 0 if the member is a learner. The client then stops sending requests, and disconnects once all outstanding
      * writes have received a response.

@@ -331,7 +331,6 @@ static void on_welcome(zetcd *client, const zetcd_welcome *welcome)
     log_event(client, ZETCD_LOG_INFO, "session opened: endpoint=%s", url_of(client));
     client->was_welcomed = true;
     client->connect_failure = ZETCD_CONNECT_FAILURE_NONE;
-    client->knows_need_leader = has_feature(welcome, "need-leader");
     fence_welcomed(client, welcome->fence_secret, has_feature(welcome, "fence"));
     client->in_flight_max = (size_t)at_least(welcome->requests_inflight_max, 1);
     /* Ignore intervals of a day or more, to avoid overflow. */

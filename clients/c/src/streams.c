@@ -55,13 +55,6 @@ static void open_stream(zetcd_watch *watch)
     if (client->state != READY || watch->named.id != 0 || watch->error.number != 0 ||
         watch->unread.count > CREDIT_MESSAGES / 2)
         return;
-    if (watch->request->need_leader && !client->knows_need_leader) {
-        zetcd_error error;
-        set_error(&error, ZETCD_ERROR_NOT_CAPABLE, CODE_FAILED_PRECONDITION, "etcdserver: not capable",
-            "the version of the member does not know need_leader");
-        end_watch(watch, &error);
-        return;
-    }
     zetcd_watch_create_request request = *watch->request;
     request.stream_id = client->last_id + 1;
     /* Until the watch is first created, use the requested start revision, where 0 means the time of creation. */

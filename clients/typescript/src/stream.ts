@@ -75,10 +75,6 @@ export class WatchStream {
     return { ...this.#request, streamId: id, startRevision: this.nextRevision };
   }
 
-  get needsLeader(): boolean {
-    return this.#request.needLeader ?? false;
-  }
-
   /**
    * Marks the stream as disconnected and discards any incomplete response, which will be resent when the watch resumes.
    */

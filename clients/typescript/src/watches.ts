@@ -2,14 +2,12 @@
  * Manages a client's watches across sessions by opening streams, granting credit and keeping idle watches up to date.
  */
 import type { Connector } from "./connector.js";
-import { closed, notConnected, ZetcdError } from "./errors.js";
+import { closed, notConnected, type ZetcdError } from "./errors.js";
 import { bodyOf, HEADER_BYTES, packFrame } from "./frame.js";
 import type { Login } from "./login.js";
 import { FRAMES } from "./messages.js";
 import type { WatchStream } from "./stream.js";
 
-/** The feature that a member advertises if it supports `needLeader`. */
-const NEED_LEADER = "need-leader";
 /** Interval in milliseconds between progress requests for an idle watch. */
 const IDLE_MS = 5000;
 
@@ -138,11 +136,6 @@ export class Watches {
   #openStream(stream: WatchStream): void {
     const { connector, isReady } = this.#session;
     if (!isReady || !stream.canOpen) return;
-    if (stream.needsLeader && !connector.welcome?.features.includes(NEED_LEADER)) {
-      const message = "the version of the member does not know needLeader";
-      this.#ended(stream, new ZetcdError("NotCapable", message, { code: 9 }));
-      return;
-    }
     const request = stream.open(this.#session.nextId());
     this.#open.set(stream.id, stream);
     connector.send(packFrame(FRAMES.WATCH, stream.id, request.kind, request), this.#session.framesOwed());

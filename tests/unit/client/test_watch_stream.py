@@ -9,12 +9,11 @@ from zetcd.client.watch_stream import CREDIT_MESSAGES_STEP, WatchCompacted, Watc
 from zetcd.errors import (
     LimitReached,
     NoLeader,
-    NotCapable,
     PermissionDenied,
     TooManyWatches,
     WatchCanceled,
 )
-from zetcd.messages.client import NEED_LEADER, WATCH_CREDIT_INITIAL, FrameType
+from zetcd.messages.client import WATCH_CREDIT_INITIAL, FrameType
 from zetcd.messages.kv import ResponseHeader
 from zetcd.messages.watch import (
     WatchCloseRequest,
@@ -190,16 +189,10 @@ def test_an_error_of_the_stream_ends_the_watch_and_nothing_else() -> None:
     assert dialogue.endpoint == "tcp://a:1"
 
 
-def begin_needy(*features: str) -> tuple[Dialogue, WatchStream]:
-    """Return a dialogue with a watch that requires a leader, on a member that has the given features."""
+def test_a_watch_that_needs_a_leader_ends_without_one_and_the_next_begins_elsewhere() -> None:
     dialogue = Dialogue()
     stream = dialogue.session.watch(watch_request(b"k", need_leader=True), dialogue.now)
-    dialogue.connect(welcome(features=features))
-    return dialogue, stream
-
-
-def test_a_watch_that_needs_a_leader_ends_without_one_and_the_next_begins_elsewhere() -> None:
-    dialogue, stream = begin_needy(NEED_LEADER)
+    dialogue.connect(welcome())
     feed(dialogue, stream, watch_created())
     dialogue.wait(1.5)
     dialogue.refuse(stream.stream_id, NoLeader())
@@ -207,13 +200,6 @@ def test_a_watch_that_needs_a_leader_ends_without_one_and_the_next_begins_elsewh
         dialogue.session.take(stream)
     dialogue.session.watch(watch_request(b"k", need_leader=True), dialogue.now)
     assert dialogue.endpoint == "tcp://b:1"
-
-
-def test_a_member_that_would_ignore_the_need_of_a_leader_is_not_asked() -> None:
-    dialogue, stream = begin_needy()
-    assert [each.type for each in dialogue.sent()] == [FrameType.HELLO]
-    with pytest.raises(NotCapable):
-        dialogue.session.take(stream)
 
 
 def test_credit_is_granted_for_what_was_read_only() -> None:

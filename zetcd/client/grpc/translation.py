@@ -65,7 +65,6 @@ from zetcd.messages.base import Message
 from zetcd.messages.client import (
     BUDGETS,
     HEADER_BYTES,
-    NEED_LEADER,
     WRITE_RATE,
     ClientHello,
     ErrorBody,
@@ -506,7 +505,7 @@ class GrpcAdapter:
             minor=0,
             # Advertise the limit-related features, so that requests that use them reach `_request` and are rejected
             # with a helpful error.
-            features=(NEED_LEADER, WRITE_RATE, BUDGETS),
+            features=(WRITE_RATE, BUDGETS),
             cluster_id=cast(int, ids.get(1, 0)),
             member_id=cast(int, ids.get(2, 0)),
             member_name="",

@@ -10,8 +10,6 @@ use crate::request::encode;
 use std::time::Duration;
 use tokio::time::Instant;
 
-/// The feature that a member advertises if it supports `need_leader`.
-const NEED_LEADER: &str = "need-leader";
 const PROGRESS_INTERVAL: Duration = Duration::from_secs(5);
 
 impl Session {
@@ -43,18 +41,10 @@ impl Session {
         if self.state != State::Ready || !stream.can_open() {
             return;
         }
-        let knows_need = self.welcome.features.iter().any(|each| each == NEED_LEADER);
-        if stream.request.need_leader && !knows_need {
-            let detail = "the version of the member does not know need_leader";
-            if let Some(stream) = self.watches.remove(&watch) {
-                stream.fail(Error::refused(Reason::NotCapable).with_detail(detail));
-            }
-        } else {
-            self.last_id += 1;
-            let request = stream.open(self.last_id);
-            self.streams.insert(self.last_id, watch);
-            self.outbox.push(pack(kind::WATCH, self.last_id, &encode(request)));
-        }
+        self.last_id += 1;
+        let request = stream.open(self.last_id);
+        self.streams.insert(self.last_id, watch);
+        self.outbox.push(pack(kind::WATCH, self.last_id, &encode(request)));
     }
 
     /// Records the responses that a watch's reader has consumed, and grants credit for them.

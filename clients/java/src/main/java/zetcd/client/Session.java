@@ -59,8 +59,6 @@ final class Session {
     /** Frames to send on the current connection, in order. */
     final Deque<byte[]> outbox = new ArrayDeque<>();
     Connection connection;
-    /** The optional protocol features that the member supports. */
-    List<String> features = List.of();
 
     /** The connection whose member has reported that it has no leader, until {@link Loop} starts a search. */
     Connection redirected;
@@ -181,7 +179,6 @@ final class Session {
         long dead = Math.min(welcome.deadAfterMs(), 10 * PING_INTERVAL_MILLIS_MAX);
         deadAfter = dead > 0 ? TimeUnit.MILLISECONDS.toNanos(dead) : 3 * pingInterval;
         log.info("session opened", "endpoint=" + route.endpoint());
-        features = welcome.features();
         fence.begin(welcome);
         wasWelcomed = true;
         readyAt = lastTurn = now;

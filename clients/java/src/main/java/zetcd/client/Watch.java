@@ -233,10 +233,6 @@ public final class Watch implements AutoCloseable, Iterable<Event> {
         return isIdle;
     }
 
-    boolean needsLeader() {
-        return request.needLeader();
-    }
-
     /** Starts a new stream and returns the create request to send. */
     synchronized WatchCreateRequest open(long id) {
         streamId = id;

@@ -16,8 +16,6 @@ import zetcd.messages.WatchResponse;
 
 /** Manages a session's watches. Each watch has its own stream, so a slow reader does not block other watches. */
 final class Watches {
-    /** The feature advertised by members that support {@code needLeader}. */
-    private static final String NEED_LEADER = "need-leader";
     private static final long PROGRESS_INTERVAL = TimeUnit.SECONDS.toNanos(5);
 
     private final Session session;
@@ -73,12 +71,6 @@ final class Watches {
             return;
         }
         if (session.isReady() && watch.canOpen()) {
-            if (watch.needsLeader() && !session.features.contains(NEED_LEADER)) {
-                String detail = "the version of the member does not know needLeader";
-                watch.fail(new ZetcdException(ErrorKind.NOT_CAPABLE, 9, Retry.NEVER, detail));
-                close(watch);
-                return;
-            }
             long id = session.nextId();
             streams.put(id, watch);
             session.send(Frame.encode(Frame.WATCH, id, 0, watch.open(id).toBytes()));
