@@ -37,7 +37,7 @@ class _Place(msgspec.Struct, frozen=True):
     data_dir: str
     is_on_other_disk: bool
     mount_point: str = "/"
-    #: The configuration file. If it is another, the record was copied with its project.
+    #: The configuration file. If both it and the data directory differ, the record was copied with its project.
     file: str = ""
 
 
@@ -60,15 +60,15 @@ def record_place(file: Path, config: Config) -> None:
     is_apart = mount != mount_of(record.parent, mounts) and mount.kind not in TEMPORARY_KINDS
     place = _Place(str(data_dir), is_apart, str(mount.point), str(file.resolve()))
     with suppress(OSError, ValueError):
-        if _read(file) == place:
+        if _read(file, data_dir) == place:
             return
     # Unlike msgspec, json can encode a path that is not UTF-8.
     replace_durably(record, json.dumps(msgspec.structs.asdict(place)).encode(), _MODE)
 
 
-def _read(file: Path) -> _Place:
+def _read(file: Path, here: Path) -> _Place:
     place = msgspec.convert(json.loads(read_saved(record_path(file))), _Place)
-    if place.file not in ("", str(file.resolve())):
+    if place.file not in ("", str(file.resolve())) and place.data_dir != str(here):
         raise FileNotFoundError(f"{file} has no record of its own")
     return place
 
@@ -92,7 +92,7 @@ def refuse_missing_mount(file: Path, config: Config) -> None:
     here = Path(config.data_dir).resolve()
     # An unreadable record only forbids founding.
     with suppress(OSError, ValueError):
-        if missing := _missing_mount(file, _read(file), here):
+        if missing := _missing_mount(file, _read(file, here), here):
             raise CannotJoin(
                 f"{missing} To do without that disk, and use whatever {here} has now, {_forget(file)}"
             )
@@ -102,7 +102,7 @@ def missing_data(file: Path, config: Config) -> str:
     """Say where the data of a member without a log should be, or return "" if nothing suggests that it has any."""
     here = Path(config.data_dir).resolve()
     try:
-        place = _read(file)
+        place = _read(file, here)
         if unmounted := _missing_mount(file, place, Path(place.data_dir)):
             return unmounted
         is_elsewhere = place.data_dir != str(here) and has_member(place.data_dir)

@@ -94,6 +94,16 @@ def test_a_copied_project_is_not_sent_to_the_originals_data(tmp_path, monkeypatc
     assert objection(Path("config.toml")) == ""
 
 
+def test_a_record_that_moves_with_its_file_still_guards_the_same_data(tmp_path):
+    (tmp_path / "old").mkdir()
+    file = serve(tmp_path / "old", tmp_path / "disk/data")
+    on_disk = {"mount_point": f"{tmp_path}/disk", "is_on_other_disk": True}
+    record_path(file).write_text(json.dumps(json.loads(record_path(file).read_text()) | on_disk))
+    moved = file.parent.rename(tmp_path / "new") / file.name
+    with pytest.raises(CannotJoin, match=f"{tmp_path}/disk,"):
+        refuse_missing_mount(moved, load_config(moved))
+
+
 def test_a_record_keeps_the_fields_of_0_14_0_and_needs_no_others(tmp_path, tmpfs):
     file = serve(tmpfs, tmp_path / "data")
     old = {"data_dir": f"{tmp_path}/data", "is_on_other_disk": True}
