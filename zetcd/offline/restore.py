@@ -181,7 +181,9 @@ def make_member(
 
 def _check_empty(path: Path, key: str) -> None:
     if is_dir(path) and any(each.name not in _FILESYSTEM_ENTRIES for each in path.iterdir()):
-        raise DataDirMismatch(f"{key} {str(path)!r} is not empty; specify a new directory")
+        raise DataDirMismatch(
+            f"{key} {str(path)!r} is not empty; specify a new directory, or stop its member and move its files aside"
+        )
 
 
 def _clear(directory: Path, *, is_made: bool) -> None:

@@ -20,9 +20,7 @@ def _query(cli: Cli, action: DowngradeAction, arguments: tuple[str, ...]) -> Non
     if len(arguments) != wanted:
         what = "the target version as its argument" if wanted else "no arguments"
         raise bad_arguments(f"downgrade {action.name.lower()} command requires {what}")
-    cli.client.call(
-        DowngradeRequest(action, *arguments), DowngradeResponse, timeout=cli.timeout_of_long_call()
-    )
+    cli.client.call(DowngradeRequest(action, *arguments), DowngradeResponse)
 
 
 @command("validate", short_help="Checks whether the cluster can be downgraded to the given version")

@@ -368,8 +368,11 @@ def lines(added: MemberAdded) -> Iterator[str]:
             continue
         shown = _toml(value) if isinstance(value, str) else f"[{', '.join(map(_toml, value))}]"
         # To write the native URL is to open that port, which checks no certificates.
-        is_closed = has_tls and name == "listen-native-client-urls"
-        yield f"{mark}gateway.native-processes = 0" if is_closed else f"{mark}{name} = {shown}"
+        if has_tls and name == "listen-native-client-urls":
+            yield "# If you add a [gateway] section, move the next setting into it."
+            yield f"{mark}gateway.native-processes = 0"
+        else:
+            yield f"{mark}{name} = {shown}"
     yield from _missing_settings(added, chosen)
 
 

@@ -45,8 +45,8 @@ PASSWORD_BYTES_MAX: Final = 72
 LOGIN_SECONDS_MAX: Final = 60.0
 #: Depends only on the request, so it reveals nothing about the user.
 _EMPTY_LOGIN: Final = (
-    "the password is empty; give one. If the user's password is empty, log in at a member with "
-    "password-length-min = 0, and change it"
+    "the password is empty; give one. If the user's password is empty, restart a member with "
+    "password-length-min = 0, and run there: zetcdctl --user NAME: user passwd NAME"
 )
 
 

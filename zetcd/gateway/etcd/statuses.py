@@ -1,7 +1,7 @@
 """Converts errors to the gRPC statuses that etcd clients expect.
 
 etcd clients identify an error by its code and its *exact* text, so details are only appended to zetcd-specific errors.
-For ``not capable``, the details are sent separately as a hint.
+The details of the `_HINTED` errors say what to do, and are sent separately as a hint.
 """
 
 from __future__ import annotations
@@ -10,7 +10,15 @@ from typing import Final
 
 import msgspec
 
-from zetcd.errors import AuthFailed, Code, NotCapable, ZetcdError, from_wire
+from zetcd.errors import (
+    AuthFailed,
+    Code,
+    InvalidDowngradeTargetVersion,
+    NotCapable,
+    WrongDowngradeVersionFormat,
+    ZetcdError,
+    from_wire,
+)
 from zetcd.gateway.transport.grpc import GrpcStatus
 from zetcd.messages.client import ErrorBody
 from zetcd.messages.codec import decoder_of
@@ -18,6 +26,12 @@ from zetcd.messages.codec import decoder_of
 #: Errors numbered below this come from etcd and use etcd's messages. See `zetcd.errors`.
 _OWN_NUMBERS_FROM: Final = 100
 _DETAIL_CHARACTERS_MAX: Final = 300
+_HINTED: Final[tuple[type[ZetcdError], ...]] = (
+    NotCapable,
+    AuthFailed,
+    InvalidDowngradeTargetVersion,
+    WrongDowngradeVersionFormat,
+)
 
 _decode_error: Final = decoder_of(ErrorBody).decode
 
@@ -27,7 +41,7 @@ def status_of(error: ZetcdError) -> GrpcStatus:
     is_own = error.number >= _OWN_NUMBERS_FROM and error.text.startswith("zetcd:")
     if is_own and error.detail:
         return GrpcStatus(error.code, f"{error.text}: {error.detail[:_DETAIL_CHARACTERS_MAX]}")
-    if isinstance(error, (NotCapable, AuthFailed)):
+    if isinstance(error, _HINTED):
         return GrpcStatus(error.code, error.text, hint=error.detail[:_DETAIL_CHARACTERS_MAX])
     return GrpcStatus(error.code, error.text)
 
