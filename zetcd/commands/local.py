@@ -38,7 +38,7 @@ import psutil
 from zetcd.commands.local_view import LocalView, view_for
 from zetcd.commands.status import local_configs
 from zetcd.commands.supervise import ACTORS, ActorProgram, supervise
-from zetcd.common.presence import matching
+from zetcd.common.presence import exists, matching
 from zetcd.config import Config
 from zetcd.config.loading import parse_toml, read_text
 from zetcd.config.rules import value_text
@@ -202,13 +202,24 @@ def _point_at_own_data(file: Path) -> None:
     try:
         text = read_text(file)
         line = re.search(rf'(?m)^data-dir = ".*/{re.escape(file.parent.name)}/data"', text)
-        if line and Path(str(parse_toml(line[0])["data-dir"])).resolve() != own.resolve():
+        if line and _is_former_place(Path(str(parse_toml(line[0])["data-dir"])), own):
             corrected = f"data-dir = {value_text(str(own))}"
             replace_durably(file, text.replace(line[0], corrected).encode())
             click.echo(f"{file}: replaced {line[0]} with {corrected}", err=True)
     except (OSError, ValueError) as error:
         mend = "correct the file or its permissions, or use a different --dir"
         raise ConfigError(problems=[Problem("file", str(file), str(error), mend)]) from error
+
+
+def _is_former_place(named: Path, own: Path) -> bool:
+    """Return whether ``named`` is gone or is the original's. Data without a node's file was put there on purpose."""
+    if named.resolve() == own.resolve():
+        return False
+    try:
+        return not exists(named) or exists(named.with_name("config.toml"))
+    except PermissionError:
+        # The original may belong to another user.
+        return exists(own)
 
 
 def _check_base_port(config: Config, options: LocalOptions, directory: Path) -> None:

@@ -64,6 +64,7 @@ def test_a_copied_or_moved_cluster_uses_the_data_below_its_directory(tmp_path, c
     first, second = tmp_path / "first", tmp_path / ('a "long" \\1 name' * 10)
     for node in prepare(LocalOptions(2, first, 5000), first):
         node.file.write_text(f"{node.file.read_text()}# edited\n", newline="\r\n")
+        node.file.with_name("data").mkdir()
     carry(first, second)
     for node in prepare(LocalOptions(2, second, 5000), second):
         assert node.config.wal_dir == f"{second}/{node.config.name}/data/wal"
@@ -71,9 +72,11 @@ def test_a_copied_or_moved_cluster_uses_the_data_below_its_directory(tmp_path, c
         assert node.file.read_text().endswith("# edited\n")
 
 
-def test_a_link_to_the_directory_and_a_chosen_data_dir_change_no_file(tmp_path) -> None:
+@pytest.mark.parametrize("chosen", ["fast", "fast/node1/data"])
+def test_a_link_to_the_directory_and_a_chosen_data_dir_change_no_file(tmp_path, chosen) -> None:
     nodes = prepare(LocalOptions(2, tmp_path, 5000), tmp_path)
-    nodes[1].file.write_text(nodes[1].file.read_text().replace("node1/data", "fast"))
+    (tmp_path / chosen).mkdir(parents=True)
+    nodes[1].file.write_text(nodes[1].file.read_text().replace("node1/data", chosen))
     before = [each.file.read_text() for each in nodes]
     (link := tmp_path / "link").symlink_to(".")
     prepare(LocalOptions(2, link, 5000), link)
