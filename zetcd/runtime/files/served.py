@@ -116,7 +116,8 @@ def missing_data(file: Path, config: Config) -> str:
             f"To use that data, set data-dir = {value_text(place.data_dir)}."
         )
     if place.is_on_other_disk:
-        return f"{file} has served from {place.data_dir} on another disk, which was emptied, replaced or removed."
+        # A record of 0.14.0 has no mount point, and a bind mount stays mounted without the disk of its source.
+        return f"{file} has served from {place.data_dir} on another disk, which is missing, emptied or replaced."
     return ""
 
 

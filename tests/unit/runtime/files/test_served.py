@@ -9,6 +9,7 @@ import pytest
 from click.testing import CliRunner
 
 from tests.other_disk import beside_the_disk
+from tests.wording import mentions
 from zetcd.commands.main import main
 from zetcd.config import load_config
 from zetcd.errors import CannotJoin
@@ -110,7 +111,7 @@ def test_a_record_keeps_the_fields_of_0_14_0_and_needs_no_others(tmp_path, tmpfs
     assert json.loads(record_path(file).read_text()).items() > old.items()
     record_path(file).write_text(json.dumps(old))
     refuse_missing_mount(file, load_config(file))
-    assert f"rm {file}.served ;" in objection(file)
+    assert mentions(objection(file), "missing", f"rm {file}.served ;")
 
 
 def test_a_missing_mount_stops_only_a_member_below_it(tmp_path):
