@@ -11,6 +11,7 @@ from zetcd import testing
 from zetcd.client import Client
 from zetcd.commands.zetcdctl import cli
 from zetcd.commands.zetcdctl.main import run
+from zetcd.common.version import PREVIOUS_RELEASE
 from zetcd.messages.cluster import AlarmMember, AlarmType
 
 pytestmark = pytest.mark.integration
@@ -49,3 +50,11 @@ def test_a_member_without_tls_is_reported_without_getting_the_password(member, m
     with Client(member.endpoint, user="root", password="secret", timeout=60) as client:
         client.alarm_activate(AlarmMember(1, AlarmType.NOSPACE))
     assert health() == (1, member.http_endpoint, False, True)
+
+
+def test_downgrade_names_its_only_target_over_both_protocols(capfd):
+    with testing.Cluster() as cluster:
+        for endpoint in (cluster.endpoints, cluster.http_endpoints):
+            for target in ("0.3", "nonsense"):
+                assert run(["--endpoints", endpoint, "downgrade", "enable", target])
+                assert PREVIOUS_RELEASE in capfd.readouterr().err, (endpoint, target)

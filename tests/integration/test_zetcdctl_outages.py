@@ -12,7 +12,6 @@ from tests.wording import mentions
 from zetcd import testing
 from zetcd.client import Client, LeaseSession
 from zetcd.commands.zetcdctl.main import run
-from zetcd.common.version import PREVIOUS_RELEASE
 from zetcd.errors import DEADLINE_TEXT, NoLeader
 
 pytestmark = pytest.mark.integration
@@ -107,17 +106,3 @@ def test_no_command_reports_success_without_a_quorum(cluster, capfd):
         for each in ("put k v", "get k", "lease grant 5", "user list", "--user=a:b get k"):
             assert run(["--endpoints", endpoint, "--command-timeout=0.3s", *each.split()])
             assert "context deadline exceeded" in capfd.readouterr().err, (endpoint, each)
-
-
-def test_downgrade_names_its_target_and_gives_up_without_a_quorum(capfd):
-    with testing.Cluster(3) as cluster:
-        survivor, *others = cluster.members
-        for endpoint in (survivor.endpoint, survivor.http_endpoint):
-            for target in ("0.3", "nonsense"):
-                assert run(["--endpoints", endpoint, "downgrade", "enable", target])
-                assert PREVIOUS_RELEASE in capfd.readouterr().err, (endpoint, target)
-        for each in others:
-            cluster.kill(each)
-        with Client(survivor.endpoint, timeout=60) as client:
-            wait_until(lambda: not client.status().leader)
-        assert run(["--endpoints", survivor.endpoint, "downgrade", "enable", PREVIOUS_RELEASE])

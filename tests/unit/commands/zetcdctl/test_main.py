@@ -22,6 +22,7 @@ from zetcd.commands.zetcdctl.exits import Exit
 from zetcd.commands.zetcdctl.main import root, run
 from zetcd.errors import NoSpace
 from zetcd.messages.client import NEED_LEADER, FrameType
+from zetcd.messages.cluster import StatusRequest, StatusResponse
 from zetcd.messages.kv import PutRequest, TxnRequest, TxnResponse
 from zetcd.messages.watch import WatchCreateRequest, WatchResponse
 
@@ -110,6 +111,20 @@ def test_a_transaction_is_read_from_stdin() -> None:
         )
         done = ctl(server, "txn", stdin=b"nonsense\n")
     assert (done.returncode, done.stderr) == (3, b"Error: malformed comparison: nonsense\n")
+
+
+@pytest.mark.slow
+def test_downgrade_times_out_if_only_the_status_is_answered() -> None:
+    def answer(server: ScriptedServer, received: Received) -> None:
+        if isinstance(received.body, StatusRequest):
+            server.send(
+                received, FrameType.RES, StatusResponse(server.header(), "3.6.0", 0, 0, 1, 1, 1)
+            )
+
+    with ScriptedServer(answer) as server:
+        done = ctl(server, "downgrade", "enable", "0.14")
+    assert done.returncode
+    assert b"context deadline exceeded" in done.stderr
 
 
 def answer_watch(server: ScriptedServer, received: Received) -> None:
