@@ -107,6 +107,10 @@ def test_every_command_works(member: Member, tmp_path: Path, scheme: str) -> Non
     typed("revert", place, scheme, *point, *member.flags[scheme], "--user", "root:wrong", code=1)
     typed("export", place, tmp_path / "out.db", *point)
     assert f"{scheme}".encode() in (tmp_path / "out.db").read_bytes()
+    client.put(key, b"wrong")
+    exact = typed("revert", tmp_path / "out.db", scheme, "--exact", *cluster, "--yes")
+    assert client.get_value(key) == b"hello"
+    assert all(each in exact for each in member.flags[scheme])
     assert f"revision {revision}," in typed("now", place, *identity)
     assert "Removed 0 files" in typed("prune", place, "--keep", "7d", "--yes")
     assert f"revision {revision};" in typed("verify", place, *identity)

@@ -19,17 +19,16 @@ from zetcd.common.scalars import Revision
 from zetcd.core.archive.cover import RestoreChain, restore_chains
 from zetcd.core.archive.segment import ArchiveSegment, Timestamp
 from zetcd.core.archive.times import time_text
-from zetcd.core.mvcc.backend import Table
 from zetcd.core.mvcc.range import execute_range
 from zetcd.core.mvcc.record import event_of
 from zetcd.core.mvcc.revision import pack_key, unpack_key
 from zetcd.core.mvcc.view import View
 from zetcd.errors import CorruptArchive, NotArchived
-from zetcd.messages.kv import Event, EventType, KeyValue, RangeRequest
+from zetcd.messages.kv import Event, EventType, KeyValue, RangeRequest, RangeResponse
 from zetcd.offline.scratch import scratch_directory
 
 #: The number of keys to read per batch.
-_PAGE_KEYS: Final = 100
+_PAGE_KEYS: Final = 256
 
 
 class KeyRange(NamedTuple):
@@ -50,7 +49,7 @@ class Change(NamedTuple):
     """A single change to a key."""
 
     revision: Revision
-    #: The UTC time at which the archiver observed the change.
+    #: The UTC time at which the archiver observed the change, or "" in a snapshot.
     time: str
     event: Event
 
@@ -60,17 +59,28 @@ class Change(NamedTuple):
         return self.event.type is EventType.DELETE
 
 
-@contextmanager
-def keys_at(
-    archive: StoredArchive,
-    point: RestorePoint,
-    wanted: KeyRange,
-    progress: Progress,
-    scratch: Path | None = None,
-) -> Iterator[tuple[Revision, Iterator[KeyValue]]]:
-    """Yield the revision at a restore point and an iterator over its keys.
+class PastStore(NamedTuple):
+    """A temporary store, and the revision at which to read it."""
 
-    The keys are read in batches, because they may not all fit in memory.
+    view: View
+    revision: Revision
+
+    def keys(self, wanted: KeyRange) -> Iterator[KeyValue]:
+        """Yield the keys of a range in order."""
+        return paginate(lambda request: execute_range(self.view, request), wanted, self.revision)
+
+    def value_of(self, key: bytes) -> bytes:
+        """Return the value of a key that exists."""
+        found = self.view.get(key, self.revision)
+        assert found is not None, "the key was listed at this revision"
+        return found.value
+
+
+@contextmanager
+def store_at(
+    archive: StoredArchive, point: RestorePoint, progress: Progress, scratch: Path | None = None
+) -> Iterator[PastStore]:
+    """Yield the store at a restore point.
 
     Raises:
         NotArchived, CorruptArchive, ArchiveMismatch, OSError: see `restore.restore`.
@@ -80,16 +90,20 @@ def keys_at(
         closing(replay_to_point(archive, point, directory, progress)) as replay,
         replay.backend.read() as transaction,
     ):
-        yield replay.state.current_revision, _paginate(View(transaction), wanted)
+        yield PastStore(View(transaction), replay.state.current_revision)
 
 
-def _paginate(view: View, wanted: KeyRange) -> Iterator[KeyValue]:
+def paginate(
+    read: Callable[[RangeRequest], RangeResponse], wanted: KeyRange, revision: Revision
+) -> Iterator[KeyValue]:
+    """Yield a range's keys at one revision. They are read in batches, because they may not all fit in memory."""
     key = wanted.key
-    while found := execute_range(view, RangeRequest(key, wanted.end, limit=_PAGE_KEYS)).kvs:
-        yield from found
-        if len(found) < _PAGE_KEYS:
+    while True:
+        page = read(RangeRequest(key, wanted.end, limit=_PAGE_KEYS, revision=revision))
+        yield from page.kvs
+        if not page.more:
             return
-        key = found[-1].key + b"\0"
+        key = page.kvs[-1].key + b"\0"
 
 
 def changes(  # noqa: PLR0913 - independent of each other
@@ -132,7 +146,9 @@ def changes(  # noqa: PLR0913 - independent of each other
                 note(f"changes before revision {first} are not listed")
             for timestamp in _timed_steps(replay, archive.segments(route), end, progress):
                 if start.revision is not None or timestamp.index > start.index:
-                    yield from _stored_changes(replay, first, wanted, time_text(timestamp.wall_ms))
+                    with replay.backend.read() as transaction:
+                        view, time = View(transaction), time_text(timestamp.wall_ms)
+                        yield from stored_changes(view, first, wanted, time)
                 first = max(first, replay.state.current_revision + 1)
 
 
@@ -183,12 +199,10 @@ def _timed_steps(
         raise NotArchived(f"the archive ends at revision {reached}")
 
 
-def _stored_changes(
-    replay: ArchiveReplay, first: Revision, wanted: KeyRange, time: str
-) -> Iterator[Change]:
-    with replay.backend.read() as transaction:
-        for key, record in transaction.table(Table.REV).scan(pack_key(first, 0), None):
-            revision, _ = unpack_key(key)
-            event = event_of(revision, record)
-            if event.kv.key in wanted:
-                yield Change(revision, time, event)
+def stored_changes(view: View, first: Revision, wanted: KeyRange, time: str) -> Iterator[Change]:
+    """Yield the changes that a store has from the revision ``first`` on, all with the given time."""
+    for key, record in view.rev.scan(pack_key(first, 0), None):
+        revision, _ = unpack_key(key)
+        event = event_of(revision, record)
+        if event.kv.key in wanted:
+            yield Change(revision, time, event)

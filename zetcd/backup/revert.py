@@ -2,6 +2,9 @@
 
 A key is written only if no other client has modified it since it was read. Leased keys are skipped by default, because
 they typically represent locks, elections or registrations, and would be restored without an owner.
+
+`revert` reads and writes a batch at a time. With ``--exact``, `exact_plan` compares everything first, and `write_steps`
+carries out its steps.
 """
 
 from __future__ import annotations
@@ -9,9 +12,11 @@ from __future__ import annotations
 from collections.abc import Callable, Iterable, Iterator, Sequence
 from typing import Final, NamedTuple
 
-from zetcd.client import Client, get, mod_revision, put
+from zetcd.backup.exact_plan import Step
+from zetcd.client import Client, delete, get, mod_revision, put
+from zetcd.common.differences import Difference
 from zetcd.common.scalars import LeaseID
-from zetcd.errors import LeaseNotFound, ZetcdError
+from zetcd.errors import LeaseNotFound, RequestTooLarge, TooManyOps, ZetcdError
 from zetcd.messages.kv import KeyValue, RangeResponse
 
 #: A member's default limit on the number of operations in one transaction.
@@ -71,10 +76,7 @@ def _revert(
     client: Client, batch: Sequence[KeyValue], options: RevertOptions, report: Report
 ) -> RevertResult:
     for _ in range(_TRIES):
-        responses = client.txn().then(*(get(each.key) for each in batch)).commit().responses
-        now = {
-            kv.key: kv for each in responses if isinstance(each, RangeResponse) for kv in each.kvs
-        }
+        now = _read(client, (each.key for each in batch))
         differing = [e for e in batch if e.key not in now or now[e.key].value != e.value]
         wrong = [each for each in differing if options.overwrites or each.key not in now]
         alive = _live_leases(client, wrong) if options.leased == "reattach" else frozenset()
@@ -99,7 +101,79 @@ def _revert(
             return RevertResult(
                 len(puts), len(differing) - len(wrong), equal, len(wrong) - len(puts)
             )
-    raise ZetcdError(f"other clients keep changing keys such as {batch[0].key!r}")
+    raise _keep_changing(batch[0].key)
+
+
+def _read(client: Client, keys: Iterable[bytes]) -> dict[bytes, KeyValue]:
+    responses = client.txn().then(*map(get, keys)).commit().responses
+    return {kv.key: kv for each in responses if isinstance(each, RangeResponse) for kv in each.kvs}
+
+
+class _Write(NamedTuple):
+    """A `Step` with the value to write, which is empty for a deletion."""
+
+    key: bytes
+    value: bytes
+    is_delete: bool
+    mod_revision: int
+
+    def is_done_in(self, now: KeyValue | None) -> bool:
+        if now is None:
+            return self.is_delete
+        return not (self.is_delete or now.lease) and now.value == self.value
+
+
+def write_steps(
+    client: Client, steps: Iterable[Step], value_of: Callable[[bytes], bytes]
+) -> Iterator[tuple[bytes, str]]:
+    """Write each key unless it has changed since the comparison. Yield it with "", or with why it was not written.
+
+    Raises:
+        ZetcdError: the cluster rejected a request or did not respond. Some keys may already have been written.
+    """
+
+    def write_of(step: Step) -> _Write:
+        is_delete = step.difference is Difference.DELETE
+        value = b"" if is_delete else value_of(step.key)
+        return _Write(step.key, value, is_delete, step.mod_revision)
+
+    for batch in _batches(map(write_of, steps)):
+        yield from _write(client, batch)
+
+
+def _write(client: Client, batch: list[_Write]) -> Iterator[tuple[bytes, str]]:
+    tries = _TRIES
+    while batch:
+        guards = (mod_revision(each.key) == each.mod_revision for each in batch)
+        writes = (delete(e.key) if e.is_delete else put(e.key, e.value) for e in batch)
+        try:
+            is_written = client.txn().when(*guards).then(*writes).commit().succeeded
+        except TooManyOps, RequestTooLarge:
+            # The cluster's limits are below the defaults, or a value has barely fitted into a put.
+            if half := len(batch) // 2:
+                yield from _write(client, batch[:half])
+                yield from _write(client, batch[half:])
+            else:
+                yield batch[0].key, "it is too large for a transaction; raise max-request-bytes"
+            return
+        if is_written:
+            yield from ((each.key, "") for each in batch)
+            return
+        now, rest = _read(client, (each.key for each in batch)), []
+        for each in batch:
+            found = now.get(each.key)
+            if (found.mod_revision if found else 0) == each.mod_revision:
+                rest.append(each)
+            else:
+                yield each.key, "" if each.is_done_in(found) else "it was written during the revert"
+        # If every key looks unchanged, one was created and deleted again.
+        if len(rest) == len(batch) and not (tries := tries - 1):
+            raise _keep_changing(batch[0].key)
+        batch = rest
+
+
+def _keep_changing(key: bytes) -> ZetcdError:
+    return ZetcdError(f"other clients keep changing keys such as {key!r}")
 
 
 def _live_leases(client: Client, keys: Iterable[KeyValue]) -> frozenset[LeaseID]:
@@ -128,9 +202,9 @@ def _lease_for(
     return old.lease, f"with its lease {old.lease:x}"
 
 
-def _batches(wanted: Iterable[KeyValue]) -> Iterator[list[KeyValue]]:
+def _batches[T: (KeyValue, _Write)](wanted: Iterable[T]) -> Iterator[list[T]]:
     """Yield batches that are small enough to fit in a single transaction."""
-    batch: list[KeyValue] = []
+    batch: list[T] = []
     size = 0
     for each in wanted:
         own = len(each.key) + len(each.value)

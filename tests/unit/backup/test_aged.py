@@ -19,7 +19,7 @@ from zetcd.backup.archiver import Archiver
 from zetcd.backup.base_backup import current_recipients, write_base
 from zetcd.backup.catalog import archives_in, highest_revision
 from zetcd.backup.comparison import archive_ends
-from zetcd.backup.inspect import KeyRange, keys_at
+from zetcd.backup.inspect import KeyRange, store_at
 from zetcd.backup.listing import list_archive
 from zetcd.backup.maintenance import ArchiveMaintenance
 from zetcd.backup.mark import is_archived
@@ -264,8 +264,8 @@ def test_a_base_backup_on_demand_reads_only_the_end(store, stored) -> None:
 
 def test_the_keys_to_revert_are_read_near_their_point(store, stored) -> None:
     point = find(stored, RestoreTarget(revision=205))
-    with keys_at(stored, point, KeyRange(b"count", b""), ignored) as (_, found):
-        assert [each.value for each in found] == [b"205"]
+    with store_at(stored, point, ignored) as past:
+        assert [each.value for each in past.keys(KeyRange(b"count"))] == [b"205"]
     assert store.complete_listings == 1
     assert store.reads < 50
 

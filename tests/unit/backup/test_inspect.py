@@ -9,7 +9,7 @@ import pytest
 
 from tests.unit.backup.archives import SECOND, archive, archive_of, ignored
 from tests.unit.backup.history import History
-from zetcd.backup.inspect import Change, KeyRange, changes, keys_at
+from zetcd.backup.inspect import Change, KeyRange, changes, store_at
 from zetcd.backup.points import RestoreTarget, find
 from zetcd.backup.repository import StoredArchive
 from zetcd.core.mvcc.backend import Table
@@ -84,26 +84,20 @@ def test_changes_between_two_points(
 
 def test_keys_as_they_were(stored: StoredArchive) -> None:
     for revision, expected in ((1, {}), (3, {b"a": b"1", b"b": b"1"}), (5, {b"b": b"1"})):
-        with keys_at(stored, find(stored, RestoreTarget(revision=revision)), ALL, ignored) as (
-            _,
-            found,
-        ):
-            assert {each.key: each.value for each in found} == expected
-    with keys_at(stored, find(stored, RestoreTarget(revision=4)), KeyRange(b"a"), ignored) as (
-        _,
-        found,
-    ):
-        (only,) = found
+        with store_at(stored, find(stored, RestoreTarget(revision=revision)), ignored) as past:
+            assert {each.key: each.value for each in past.keys(ALL)} == expected
+    with store_at(stored, find(stored, RestoreTarget(revision=4)), ignored) as past:
+        (only,) = past.keys(KeyRange(b"a"))
     assert (only.value, only.create_revision, only.mod_revision, only.version) == (b"2", 2, 4, 2)
 
 
 def test_more_keys_than_are_read_at_once(tmp_path: Path) -> None:
     made, history = archive_of(tmp_path / "archive"), History(tmp_path / "member")
-    keys = [b"p/%03d" % number for number in range(200)]
+    keys = [b"p/%03d" % number for number in range(512)]
     history.execute(*map(PutRequest, (b"o", *keys, b"q")))
     archive(history, made)
-    with keys_at(made, find(made, RestoreTarget()), KeyRange(b"p/", b"p0"), ignored) as (_, found):
-        assert [each.key for each in found] == keys
+    with store_at(made, find(made, RestoreTarget()), ignored) as past:
+        assert [each.key for each in past.keys(KeyRange(b"p/", b"p0"))] == keys
     history.close()
 
 

@@ -14,7 +14,9 @@ from pathlib import Path
 from typing import Final, NamedTuple
 
 import click
+from click.core import ParameterSource
 lazy from rich.console import Console
+lazy from rich.text import Text
 
 from zetcd.commands.flag_commands import FlagCommand
 from zetcd.common.extras import install_command
@@ -331,6 +333,23 @@ def _connection_options() -> list[click.Parameter]:
     return [each for each in global_options(with_environment=True) if names & set(each.opts)]
 
 
+def connection_flags() -> list[str]:
+    """Return the connection flags on the command line, without passwords and tokens, for a command that is printed."""
+    context = click.get_current_context()
+    flags = []
+    for each in _CONNECTION:
+        name = each.replace("-", "_")
+        is_typed = context.get_parameter_source(name) is ParameterSource.COMMANDLINE
+        if is_typed and each not in ("password", "auth-jwt-token"):
+            value = getattr(context.find_root().obj.flags, name)
+            if each == "user":
+                value = value.partition(":")[0]
+            elif each in ("cacert", "cert", "key") and value:
+                value = Path(value).absolute()
+            flags.append(f"--{each}={value}")
+    return flags
+
+
 @contextmanager
 def running_cluster() -> Iterator[Client]:
     """Connect to the cluster specified by the connection flags."""
@@ -434,24 +453,41 @@ def report_point(target: RestoreTarget, point: RestorePoint, revision: Revision)
     print_note(point.note)
 
 
-def logged_progress() -> Callable[[Index], None]:
-    """Return a callback that shows replay progress as periodic messages."""
+def _logged_status() -> Callable[[str], None]:
     due = time.monotonic() + _PROGRESS_SECONDS
 
-    def report(index: Index) -> None:
+    def report(text: str) -> None:
         nonlocal due
         if time.monotonic() >= due:
             due = time.monotonic() + _PROGRESS_SECONDS
-            print_note(f"reading the archive: {f'entry {index}' if index else 'base backup'}")
+            print_note(text)
 
     return report
 
 
 @contextmanager
-def show_progress() -> Iterator[Callable[[Index], None]]:
-    """Show replay progress as a live status line on a terminal, or as periodic messages otherwise."""
+def show_status(text: str) -> Iterator[Callable[[str], None]]:
+    """Show progress as a live status line on a terminal, starting with ``text``, or else as periodic messages."""
     if not sys.stderr.isatty():
-        yield logged_progress()
+        yield _logged_status()
         return
-    with Console(stderr=True).status("reading the archive") as shown:
-        yield lambda index: shown.update(f"entry {index}" if index else "base backup")
+    with Console(stderr=True).status(Text(text)) as shown:
+        yield lambda text: shown.update(Text(text))
+
+
+def _replay_progress(show: Callable[[str], None]) -> Callable[[Index], None]:
+    return lambda index: show(
+        f"reading the archive: {f'entry {index}' if index else 'base backup'}"
+    )
+
+
+def logged_progress() -> Callable[[Index], None]:
+    """Return a callback that shows replay progress as periodic messages."""
+    return _replay_progress(_logged_status())
+
+
+@contextmanager
+def show_progress() -> Iterator[Callable[[Index], None]]:
+    """Show replay progress with `show_status`."""
+    with show_status("reading the archive") as show:
+        yield _replay_progress(show)

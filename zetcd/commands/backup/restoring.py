@@ -1,9 +1,9 @@
-"""Defines the commands that read an archive: ``log``, ``get``, ``revert``, ``export`` and ``restore``."""
+"""Defines the commands that read an archive or a snapshot: ``log``, ``get``, ``revert``, ``export`` and ``restore``."""
 
 from __future__ import annotations
 
-from collections.abc import Iterable, Iterator
-from contextlib import ExitStack, closing, contextmanager
+from collections.abc import Iterable
+from contextlib import closing
 from dataclasses import replace
 from pathlib import Path
 from typing import Final
@@ -31,6 +31,7 @@ from zetcd.commands.backup.options import (
     target_of,
     with_archive_options,
 )
+from zetcd.commands.backup.sources import past_store, revision_in, snapshot_of
 from zetcd.commands.flag_commands import FlagCommand
 from zetcd.commands.json_option import json_option
 from zetcd.commands.zetcdutl.new_member import (
@@ -45,20 +46,19 @@ lazy from zetcd.backup import catalog
 lazy from zetcd.backup.catalog import exact_name, naming_other_folders
 lazy from zetcd.backup.choice import request_take_over
 lazy from zetcd.backup.export import export
-lazy from zetcd.backup.inspect import KeyRange, changes, keys_at
+lazy from zetcd.backup.inspect import Change, changes
 lazy from zetcd.backup.points import RestoreTarget, find
 lazy from zetcd.backup.replay import disk_keys
 lazy from zetcd.backup.repository import StoredArchive
 lazy from zetcd.backup.restore import restore
 lazy from zetcd.backup.revert import TXN_OPS, RevertOptions, RevertResult, revert
+lazy from zetcd.backup.snapshot_store import snapshot_changes
+lazy from zetcd.commands.backup.exact_revert import ExactRevert
 lazy from zetcd.common.go_text import quote, size_text
 lazy from zetcd.common.keys.encryption import EXPORT_NOTE
 lazy from zetcd.common.revisions import Recovery
 lazy from zetcd.core.archive.times import time_text
 lazy from zetcd.messages.kv import KeyValue
-
-#: The values of the ``--to-…`` and ``--from-…`` options.
-_Points = dict[str, int | str | None]
 
 
 @click.command("log")
@@ -86,20 +86,31 @@ def log_command(
 
     Timestamps indicate when the archiver detected each change, which is usually within a second of the write.
     Without --from-time or --from-revision, the command replays the entire archive.
+    URL may also be a snapshot file, which has the changes since its last compaction, without their times.
     """
-    archive, keys = source.archive(), selected_keys(wanted, is_prefix=prefix)
+    keys = selected_keys(wanted, is_prefix=prefix)
+    if snapshot := snapshot_of(source, points):
+        with past_store(snapshot, points, scratch) as past:
+            first = revision_in(points, "from_revision")
+            _print_changes(snapshot_changes(past, first, keys, print_note), is_json=is_json)
+        return
+    archive = source.archive()
     since, until = (target_of(end, points, archive) for end in ("from", "to"))
     # Changes are printed during the replay, so a live status line would garble them.
     found = changes(
         archive, since, until, keys, logged_progress(), note=print_note, scratch=scratch
     )
     with closing(found):
-        for each in found:
-            if is_json:
-                click.echo(_json(each.event.kv, time=each.time, is_delete=each.is_delete))
-            else:
-                kind, key = "delete" if each.is_delete else "put", quote(each.event.kv.key)
-                click.echo(f"{each.time:20}  {each.revision:10}  {kind:6}  {key}")
+        _print_changes(found, is_json=is_json)
+
+
+def _print_changes(found: Iterable[Change], *, is_json: bool) -> None:
+    for each in found:
+        if is_json:
+            click.echo(_json(each.event.kv, time=each.time, is_delete=each.is_delete))
+        else:
+            kind, key = "delete" if each.is_delete else "put", quote(each.event.kv.key)
+            click.echo(f"{each.time or '-':20}  {each.revision:10}  {kind:6}  {key}")
 
 
 @click.command("get")
@@ -128,27 +139,18 @@ def get_command(
     scratch: Path | None,
     **points: int | str | None,
 ) -> None:
-    """Show the value of KEY at a given revision or time. If KEY is omitted, show all keys."""
+    """Show the value of KEY at a given revision or time. If KEY is omitted, show all keys.
+
+    URL is an archive or a snapshot file.
+    """
     keys = selected_keys(wanted, is_prefix=prefix)
-    with _keys_at(source.archive(), points, keys, scratch) as found:
+    with past_store(snapshot_of(source, points) or source.archive(), points, scratch) as past:
+        found = past.keys(keys)
         if is_txn:
             _print_txn(found)
             return
         for each in found:
             click.echo(_json(each) if is_json else each.key + b"\n" + each.value)
-
-
-@contextmanager
-def _keys_at(
-    archive: StoredArchive, points: _Points, keys: KeyRange, scratch: Path | None
-) -> Iterator[Iterator[KeyValue]]:
-    with ExitStack() as opened:
-        with naming_other_folders(archive), show_progress() as progress:
-            target = target_of("to", points, archive)
-            point = find(archive, target)
-            revision, found = opened.enter_context(keys_at(archive, point, keys, progress, scratch))
-        report_point(target, point, revision)
-        yield found
 
 
 def _print_txn(found: Iterable[KeyValue]) -> None:
@@ -178,6 +180,15 @@ def _json(kv: KeyValue, **more: object) -> str:
     return msgspec.json.encode(fields | more).decode()
 
 
+def _cluster_id(text: str) -> int:
+    try:
+        return int(text, 16)
+    except ValueError:
+        raise InvalidArgument(
+            field="--target-cluster-id", value=text, limit="a hexadecimal cluster id"
+        ) from None
+
+
 @click.command("revert", cls=ConnectedCommand)
 @click.argument("url")
 # This parameter cannot be named "key", because that would clash with the --key option.
@@ -189,6 +200,16 @@ def _json(kv: KeyValue, **more: object) -> str:
 @TO_MARK
 @click.option(
     "--overwrite", is_flag=True, help="Also overwrite existing keys whose values have changed."
+)
+@click.option(
+    "--exact",
+    is_flag=True,
+    help="Like --overwrite, but also delete the keys that were created since. Keys with a lease are never touched.",
+)
+@click.option(
+    "--target-cluster-id",
+    metavar="ID",
+    help="The running cluster's id, which --exact requires if the source belongs to another cluster.",
 )
 @click.option(
     "--leased-keys",
@@ -212,33 +233,53 @@ def revert_command(  # noqa: PLR0913 - one for each option
     prefix: bool,
     is_all: bool,
     overwrite: bool,
+    exact: bool,
+    target_cluster_id: str | None,
     leased_keys: str,
     yes: bool,
     scratch: Path | None,
     **points: int | str | None,
 ) -> None:
-    """Restore KEY from the archive into the running cluster.
+    """Restore KEY from an archive or a snapshot file into the running cluster.
 
     The key is restored to the value that it had at the given revision or time, in the cluster's own folder unless
-    --cluster selects another. Keys that currently exist are left unchanged unless you pass --overwrite. Nothing else in
-    the cluster is modified.
+    --cluster selects another. For a snapshot file, the default is its last revision. Keys that currently exist are left
+    unchanged unless you pass --overwrite or --exact. Users, roles and members are never modified.
+
+    Before --exact writes, it waits until the archive has the current state, or saves a snapshot beside the source file,
+    and prints the command that undoes the revert.
     """
     if is_all and wanted:
         raise InvalidArgument("KEY and --all cannot be used together")
     # Reject an empty key, so that an unset shell variable cannot cause the whole store to be overwritten.
-    if not wanted and not is_all and (overwrite or not prefix):
+    if not wanted and not is_all and (overwrite or exact or not prefix):
         raise InvalidArgument(
             "KEY is empty: specify a key or prefix, or use --all to revert all keys"
         )
-    if all(each is None for each in points.values()):
+    if exact and leased_keys != "skip":
+        raise InvalidArgument(
+            "--exact never writes keys that had a lease: restore them afterwards with --leased-keys alone"
+        )
+    if target_cluster_id is not None and not exact:
+        raise InvalidArgument("--target-cluster-id requires --exact")
+    target_id = None if target_cluster_id is None else _cluster_id(target_cluster_id)
+    snapshot = snapshot_of(source, points)
+    if snapshot is None and all(each is None for each in points.values()):
         raise InvalidArgument(
             "specify the point to revert to with --to-revision, --to-time or --to-mark"
         )
     with running_cluster() as client:
         client.status()
         keys = selected_keys(wanted, is_prefix=prefix)
-        with _keys_at(source.archive_of(client), points, keys, scratch) as old:
-            options = RevertOptions(overwrite, leased_keys, writes=yes)
+        if exact:
+            reverting = ExactRevert(client, keys, points, scratch, target_id, writes=yes)
+            if snapshot:
+                reverting.from_snapshot(snapshot)
+            else:
+                reverting.from_archive(source)
+            return
+        with past_store(snapshot or source.archive_of(client), points, scratch) as past:
+            old, options = past.keys(keys), RevertOptions(overwrite, leased_keys, writes=yes)
             done = revert(client, old, options, lambda key, how: click.echo(f"{quote(key)} {how}"))
     _print_reverted(done, is_written=yes)
 

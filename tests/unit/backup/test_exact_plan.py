@@ -1,0 +1,98 @@
+"""Tests what an exact revert plans, sums up and refuses, and when it has a way back."""
+
+from __future__ import annotations
+
+from contextlib import closing
+from io import BytesIO
+
+import pytest
+
+from tests.unit.backup.archives import archive, archive_of, ignored
+from tests.unit.backup.history import History
+from zetcd.backup.exact_plan import PREFIXES_MAX, WRITES, ExactPlan, Step
+from zetcd.backup.inspect import KeyRange
+from zetcd.backup.way_back import await_way_back
+from zetcd.common.differences import Difference
+from zetcd.errors import NoSpace, NotArchived
+from zetcd.messages.cluster import StatusResponse
+from zetcd.messages.kv import KeyValue, PutRequest, ResponseHeader
+
+ALL = KeyRange(b"\0", b"\0")
+CREATE, CHANGE, DELETE = WRITES
+
+
+def plan_of(wanted, present, keys=ALL):
+    plan = ExactPlan(keys, 9, BytesIO())
+    old, now = (
+        [KeyValue(key, mod_revision=revision, value=store[key]) for key in sorted(store)]
+        for store, revision in ((wanted, 2), (present, 8))
+    )
+    plan.compare(old, now, ignored)
+    return plan
+
+
+def status_of(used, quota, *errors):
+    header = ResponseHeader(9, 1)
+    return StatusResponse(header, "", used, 1, 1, 1, 1, errors, used, db_size_quota=quota)
+
+
+def test_each_step_is_guarded_by_the_revision_that_was_compared():
+    plan = plan_of({b"a": b"1", b"b": b"1", b"c": b"1"}, {b"b": b"2", b"c": b"1", b"d\xff": b""})
+    steps = [Step(CREATE, b"a", 0), Step(CHANGE, b"b", 8), Step(DELETE, b"d\xff", 8)]
+    assert list(plan.steps(*WRITES)) == steps
+    assert list(plan.steps(CHANGE)) == steps[1:2]
+    assert (plan.writes, list(plan.steps(Difference.HAS_LEASE))) == (3, [])
+
+
+def test_writes_are_counted_by_the_next_folder():
+    wanted = dict.fromkeys([b"/a/x/1", b"/a/x/2", b"/a/y/1", b"/a/z"], b"")
+    assert plan_of(wanted, {b"top": b""}).prefixes == {b"/a/": {CREATE: 4}, b"": {DELETE: 1}}
+    for prefix in (b"/a/", b"/a"):
+        found = plan_of(wanted, {}, KeyRange(prefix, b"/b")).prefixes
+        assert found == {b"/a/x/": {CREATE: 2}, b"/a/y/": {CREATE: 1}, b"/a/": {CREATE: 1}}
+
+
+def test_the_summary_is_bounded():
+    plan = plan_of({b"%d/k" % n: b"" for n in range(PREFIXES_MAX + 5)}, {})
+    assert (len(plan.prefixes), plan.prefixes[None]) == (PREFIXES_MAX + 1, {CREATE: 5})
+
+
+@pytest.mark.parametrize(
+    ("key", "programs"),
+    [
+        (b"/registry/pods/default/web", {"Kubernetes"}),
+        (b"/service/main/leader", {"Patroni"}),
+        (b"/db/main/initialize", {"Patroni"}),
+        (b"/service/web/10.0.0.7", set()),
+    ],
+)
+def test_programs_are_recognized_even_by_keys_that_do_not_differ(key, programs):
+    assert plan_of({key: b""}, {key: b""}).programs == programs
+
+
+def test_a_result_beyond_the_quota_is_refused_although_the_values_shrink():
+    plan = plan_of({b"k": bytes(5000)}, {b"k": bytes(9000)})
+    plan.check_quota(status_of(10_000, 16_000))
+    plan.check_quota(status_of(10_000, 0))
+    with pytest.raises(NoSpace, match="10000 of 15000"):
+        plan.check_quota(status_of(10_000, 15_000))
+
+
+def test_a_full_store_accepts_only_a_plan_of_deletions():
+    alarm = "memberID:1 alarm:NOSPACE "
+    plan_of({}, {b"k": b""}).check_quota(status_of(20_000, 15_000, alarm))
+    with pytest.raises(NoSpace, match="NOSPACE"):
+        plan_of({b"z": b""}, {b"k": b""}).check_quota(status_of(1, 15_000, alarm))
+
+
+def test_there_is_no_way_back_until_the_archive_has_the_revision(tmp_path):
+    stored = archive_of(tmp_path / "archive")
+    with closing(History(tmp_path / "member")) as history:
+        history.execute(PutRequest(b"a", b"1"))
+        archive(history, stored, 10)
+        history.execute(PutRequest(b"a", b"2"))
+        position = (history.revision, history.storage.last_index)
+        with pytest.raises(NotArchived, match="revision 3"):
+            await_way_back(stored, *position, 0.0, ignored)
+        archive(history, stored, 20)
+        await_way_back(stored, *position, 0.0, ignored)
