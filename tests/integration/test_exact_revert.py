@@ -15,6 +15,7 @@ import pytest
 
 from tests.integration.backups import backup
 from tests.integration.cluster import PATIENCE_SECONDS, Node, wait_until
+from tests.integration.snapshot_files import output_of
 from tests.ports import free_ports
 from tests.unit.backup.history import History
 from tests.unit.commands.backup.command_line import run
@@ -221,3 +222,22 @@ def test_a_revert_beyond_the_quota_writes_nothing(scene, tmp_path):
     revision, target = scene.revision(), f"--target-cluster-id={scene.client.cluster_id:x}"
     assert str(16 << 20) in scene.revert(large, "q/", "--prefix", target, "--yes", code=1)
     assert (scene.revision(), scene.client.alarm_list().alarms) == (revision, ())
+
+
+def test_a_revert_that_is_refused_halfway_can_be_repeated(scene, tmp_path):
+    record = {b"r/%03d" % n: b"old" for n in range(300)}
+    scene.write(record)
+    words = (scene.save(tmp_path / "saved.db"), "r/", "--prefix", "--yes")
+    scene.client.delete_prefix(b"r/")
+    connection = [f"--endpoints={scene.node.endpoint}", "--user=root:secret"]
+    limit = [sys.executable, "-m", "zetcd.commands.zetcdctl.main", *connection, "limit"]
+    output_of(*limit, "set", "prefix", "r/", "--keys", "200")
+    first = scene.revert(*words, code=1)
+    assert 0 < len(scene.keys(b"r/")) < len(record)
+    assert f"at least {len(scene.keys(b'r/'))} of 300" in first
+    output_of(*limit, "remove", "prefix", "r/")
+    scene.client.compact(scene.revision())
+    scene.revert(*words)
+    assert scene.keys(b"r/") == record
+    scene.undo(first)
+    assert scene.keys(b"r/") == {}

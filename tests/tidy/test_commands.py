@@ -19,6 +19,7 @@ ELSEWHERE = {
     "zetcd status --dir": "tests/unit/commands/test_local.py",
     "zetcd operator": "tests/kubernetes/operator/managed.py",
     "zetcd etcd --config-file": "tests/integration/launcher/test_one_member.py",
+    "zetcd etcd --data-dir": "tests/integration/launcher/test_container.py",
     "zetcd recover": "tests/manual/test_recovery.py",
     "zetcd readdress": "tests/manual/test_recovery.py",
     "zetcdctl role delete": "tests/differential/test_commands.py",
