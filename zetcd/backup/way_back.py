@@ -19,7 +19,8 @@ from zetcd.common.go_text import os_error_text
 from zetcd.common.partial_file import PartialFile
 from zetcd.common.scalars import Index, Revision
 from zetcd.core.archive.named_points import NamedPoint
-from zetcd.errors import Compacted, NotArchived, SnapshotUnavailable
+from zetcd.errors import Compacted, FutureRev, NotArchived, SnapshotUnavailable
+from zetcd.messages.cluster import StatusResponse
 
 #: How long to wait for the archiver, which by default uploads every ten seconds.
 ARCHIVE_SECONDS: Final = 60.0
@@ -41,15 +42,19 @@ def await_entry(
 def await_way_back(
     archive: StoredArchive,
     revision: Revision,
-    index: Index,
+    status: StatusResponse,
     seconds: float,
     note: Callable[[str], None],
 ) -> None:
-    """Wait until the cluster's own folder can restore ``revision``, which was committed by the entry ``index``.
+    """Wait until the cluster's own folder can restore ``revision``. ``status`` was read after that revision.
 
     Raises:
         NotArchived: it cannot within the given time.
+        FutureRev: the client has moved to a member that lacks the revision.
     """
+    if status.header.revision < revision:
+        raise FutureRev("the member lags behind, so nothing was written: repeat the command")
+    index = status.raft_index
     # After a gap, the archive may continue with a base backup that is later than the revision.
     if (
         await_entry(archive, index, seconds, note)

@@ -13,7 +13,7 @@ from zetcd.backup.exact_plan import PREFIXES_MAX, WRITES, ExactPlan, Step
 from zetcd.backup.inspect import KeyRange
 from zetcd.backup.way_back import await_way_back
 from zetcd.common.differences import Difference
-from zetcd.errors import NoSpace, NotArchived
+from zetcd.errors import FutureRev, NoSpace, NotArchived
 from zetcd.messages.cluster import StatusResponse
 from zetcd.messages.kv import KeyValue, PutRequest, ResponseHeader
 
@@ -91,7 +91,11 @@ def test_there_is_no_way_back_until_the_archive_has_the_revision(tmp_path):
         history.execute(PutRequest(b"a", b"1"))
         archive(history, stored, 10)
         history.execute(PutRequest(b"a", b"2"))
-        position = (history.revision, history.storage.last_index)
+        index = history.storage.last_index
+        position = (3, StatusResponse(ResponseHeader(3, 1), "", 0, 1, index, 1, index))
+        lagging = StatusResponse(ResponseHeader(2, 1), "", 0, 1, index - 1, 1, index - 1)
+        with pytest.raises(FutureRev):
+            await_way_back(stored, 3, lagging, 0.0, ignored)
         with pytest.raises(NotArchived, match="revision 3"):
             await_way_back(stored, *position, 0.0, ignored)
         archive(history, stored, 20)

@@ -109,8 +109,9 @@ class ExactRevert:
                     f"--to-revision {past.revision}"
                 )
             if self._preview(plan, past):
-                index = self.client.status().raft_index
-                await_way_back(own, plan.revision, index, ARCHIVE_SECONDS, print_note)
+                await_way_back(
+                    own, plan.revision, self.client.status(), ARCHIVE_SECONDS, print_note
+                )
                 url = source.url if "://" in source.url else str(Path(source.url).absolute())
                 undo = _undo_command(url, plan.revision, f"--cluster={exact_name(own)}")
                 self._write(plan, past, undo)
