@@ -194,7 +194,7 @@ class RequestRouter:
         request = cast(DowngradeRequest, pending.request)
         if request.action is not DowngradeAction.CANCEL:
             check_rollback_target(request.version)
-        self._replies.respond(pending, DowngradeResponse(ResponseHeader(0, self._queues.info.term)))
+        self._replies.respond(pending, DowngradeResponse(self._queues.header()))
 
     def _switch(self, pending: Pending) -> None:
         if self._queues.members.cluster_version.log_version < LOG_VERSION_STANDBY:
