@@ -147,6 +147,7 @@ FEATURES = {
     "backups, recoveries and the standby": (
         *_real("test_backup", "everything_is_deleted"),
         *_real("test_backup_endpoints", "revert_leaves_locks"),
+        *_real("test_exact_revert", "a_bad_migration", "nothing_is_written"),
         *_real("test_backup_copies", "a_drill_is_not_reverted"),
         *_real("test_etcd_snapshots", "there_and_back_again"),
         *_real("test_hidden_keys", "a_restore_hides_keys"),

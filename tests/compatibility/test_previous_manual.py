@@ -20,8 +20,8 @@ from zetcd.config.tree import SECTIONS, Config
 pytestmark = pytest.mark.skipif(
     not released.is_in_history(RELEASES[PREVIOUS_RELEASE]), reason="needs the git history"
 )
-#: Commands for which "Before you upgrade" gives a step.
-REMOVED = ("zetcdutl revision-bump",)
+#: Commands and flags for which "Before you upgrade" gives a step.
+REMOVED = ("zetcdctl downgrade enable --wait",)
 
 
 @cache
@@ -95,7 +95,7 @@ def test_every_command_has_its_flags(page):
             r"(?<![\w-])--?[a-z][\w-]*",
             first_cells(text) + " ".join(re.findall(r"\[Common options\].*", text)),
         )
-        if flag not in flags_of(path)
+        if flag not in flags_of(path) and f"{path} {flag}" not in REMOVED
     ]
     assert missing == []
 
