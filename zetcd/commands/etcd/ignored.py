@@ -23,8 +23,8 @@ from zetcd.config.urls import is_secure
 from zetcd.core.etcd_snapshot import buckets
 from zetcd.core.etcd_snapshot.bolt import BoltReader
 from zetcd.errors import ConfigError, Problem
-from zetcd.offline.etcd_source import missing_writes
 from zetcd.runtime.files.etcd_files import IMPORTED, from_store, has_etcd_data
+lazy from zetcd.offline.etcd_source import missing_writes
 
 _DATA_DIR: Final = "data-dir"
 _AUTH: Final = "client-cert-auth"
