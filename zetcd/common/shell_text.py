@@ -6,7 +6,7 @@ import shlex
 
 
 def shell_quote(name: bytes) -> str:
-    r"""Quote bytes for a POSIX shell, using only printable ASCII.
+    r"""Quote bytes for a POSIX shell, using only printable ASCII, except for newlines at the end.
 
     >>> print(shell_quote(b"/a b/"), shell_quote(b"a\xff"))
     '/a b/' "$(printf 'a\377')"
@@ -14,6 +14,10 @@ def shell_quote(name: bytes) -> str:
     text = name.decode("latin-1")
     if text.isascii() and text.isprintable():
         return shlex.quote(text)
+    if text.endswith("\n"):
+        # Command substitution would strip them.
+        start = name.rstrip(b"\n")
+        return shell_quote(start) + shlex.quote(text[len(start) :])
     escaped = (
         each if each.isascii() and (each.isalnum() or each == "/") else f"\\{ord(each):03o}"
         for each in text

@@ -122,6 +122,8 @@ def test_a_shell_passes_every_name_as_it_is():
     names = [b"it's", b"$(x) `y` \\ *", b"%s\xff1\x1b", "-é/".encode(), b"a\nb"]
     line = f"printf '%s\\0' {' '.join(map(shell_quote, names))}"
     assert line.isprintable()
+    names += [b"a\n", b"\xff\n\n", b"\n"]
+    line = f"printf '%s\\0' {' '.join(map(shell_quote, names))}"
     printed = subprocess.run(["sh", "-c", line], capture_output=True, check=True).stdout
     assert printed.split(b"\0")[:-1] == names
     command = top([Flow("-x", "a", b"", Usage(60_000))]).advice.command
