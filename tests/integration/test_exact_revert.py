@@ -8,7 +8,7 @@ import stat
 import subprocess
 import sys
 import time
-from contextlib import closing
+from contextlib import closing, contextmanager
 from itertools import batched
 
 import pytest
@@ -215,6 +215,45 @@ def test_a_foreign_snapshot_needs_the_id_of_the_target(scene, tmp_path):
     assert scene.keys(b"f/") == {b"f/staging": b"1"}
     scene.undo(output)
     assert scene.keys(b"f/") == {b"f/production": b"1"}
+
+
+def test_a_cluster_with_the_same_ids_is_foreign_too(tmp_path):
+    ports, archive = free_ports(3), tmp_path / "archive"
+    archive.mkdir()
+
+    @contextmanager
+    def cluster(name):
+        (tmp_path / name).mkdir()
+        node = Node("one", tmp_path / name, ports)
+        node.write_config()
+        try:
+            node.start_serving()
+            with Client(node.endpoint, timeout=PATIENCE_SECONDS) as client:
+                wait_until(lambda: client.put(name, "1"), "keys can be written")
+                scene = Scene(node, client)
+                scene.archive, scene.flags = archive, scene.flags[:3]
+                scene.catch_up()
+                yield scene
+        finally:
+            node.kill()
+
+    with cluster("staging") as staging:
+        saved, cluster_id = staging.save(tmp_path / "staging.db"), staging.client.cluster_id
+        point, folder = staging.revision(), f"--cluster={cluster_id:x}-{0:016}"
+    with cluster("production") as production:
+        assert production.client.cluster_id == cluster_id
+        target = f"--target-cluster-id={cluster_id:x}"
+        production.revert(saved, "--all", "--yes", code=7)
+        production.revert(archive, folder, "staging", "--to-revision", point, "--yes", code=7)
+        assert production.keys(b"") == {b"production": b"1"}
+        output = production.revert(
+            archive, folder, "--all", "--to-revision", point, "--yes", target
+        )
+        assert production.keys(b"") == {b"staging": b"1"}
+        production.catch_up()
+        words = shlex.split(output[output.index(" revert /") :].splitlines()[0])
+        assert run(*words).exit_code == 0
+        assert production.keys(b"") == {b"production": b"1"}
 
 
 def test_a_revert_beyond_the_quota_writes_nothing(scene, tmp_path):

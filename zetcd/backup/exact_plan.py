@@ -27,6 +27,8 @@ WRITES: Final = (Difference.CREATE, Difference.CHANGE, Difference.DELETE)
 #: The number of prefixes that are counted separately, which is about what fits on a screen.
 PREFIXES_MAX: Final = 40
 _PROGRESS_KEYS: Final = 1000
+#: The most that a record leaves unused of a 4 KiB page.
+_PAGE_WASTE_BYTES: Final = 1400
 #: A step's difference, mod revision and key length.
 _STEP: Final = struct.Struct("<BqI")
 _NEXT_FOLDER: Final = re.compile(rb"/?[^/]*/")
@@ -49,11 +51,16 @@ class Step(NamedTuple):
 class ExactPlan:
     """The differences between a range at a restore point and in the cluster."""
 
-    def __init__(self, keys: KeyRange, revision: Revision, file: IO[bytes]) -> None:
+    def __init__(
+        self, keys: KeyRange, point: Revision, revision: Revision, file: IO[bytes]
+    ) -> None:
         """Begin an empty plan, whose steps are kept in the empty ``file``."""
         self.keys = keys
+        self._point = point
         #: The cluster's revision that is compared.
         self.revision = revision
+        #: Whether the revisions prove that the cluster never was at the point. False does not prove that it was.
+        self.is_foreign = point > revision
         self.counts: Counter[Difference] = Counter()
         #: The writes by prefix. None stands for all prefixes beyond `PREFIXES_MAX`.
         self.prefixes: dict[bytes | None, Counter[Difference]] = {}
@@ -76,17 +83,28 @@ class ExactPlan:
         for count, (key, old, now) in enumerate(paired(wanted, present), 1):
             if found := _PROGRAMS.match(key):
                 self.programs.add(str(found.lastgroup))
+            if now and not self._can_follow(old, now):
+                self.is_foreign = True
             if difference := difference_of(old, now):
                 self._add(Step(difference, key, now.mod_revision if now else 0), old)
             if not count % _PROGRESS_KEYS:
                 progress(f"compared {count:,} keys")
         self._file.flush()
 
+    def _can_follow(self, old: KeyValue | None, now: KeyValue) -> bool:
+        """Return whether writes after the point can have turned ``old`` into ``now``."""
+        if now.create_revision > self._point:
+            return True
+        if old is None or old.create_revision != now.create_revision:
+            return False
+        is_same = (old.mod_revision, old.value) == (now.mod_revision, now.value)
+        return is_same or now.mod_revision > self._point
+
     def _add(self, step: Step, old: KeyValue | None) -> None:
         self._file.write(_STEP.pack(step.difference, step.mod_revision, len(step.key)) + step.key)
         self.counts[step.difference] += 1
         if step.difference in WRITES:
-            self._cost_bytes += PUT_COST_BYTES + len(step.key) + (len(old.value) if old else 0)
+            self._cost_bytes += _stored_bytes(step.key, old.value if old else b"")
             self.prefixes.setdefault(self._prefix_of(step.key), Counter())[step.difference] += 1
 
     def _prefix_of(self, key: bytes) -> bytes | None:
@@ -123,6 +141,12 @@ class ExactPlan:
             )
 
 
+def _stored_bytes(key: bytes, value: bytes) -> int:
+    """Return a generous estimate of what a write adds to the store: its record and its index entries."""
+    record = len(key) + len(value)
+    return PUT_COST_BYTES + record + min(record // 2, _PAGE_WASTE_BYTES) + 4 * len(key)
+
+
 def plan_revert(
     client: Client,
     past: PastStore,
@@ -135,7 +159,8 @@ def plan_revert(
     Raises:
         Compacted: that revision was compacted before the end of the comparison.
     """
-    plan = ExactPlan(keys, client.get(keys.key, count_only=True).header.revision, file)
+    revision = client.get(keys.key, count_only=True).header.revision
+    plan = ExactPlan(keys, past.revision, revision, file)
     present = paginate(lambda request: client.call(request, RangeResponse), keys, plan.revision)
     try:
         plan.compare(past.keys(keys), present, progress)

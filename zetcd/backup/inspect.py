@@ -23,12 +23,14 @@ from zetcd.core.mvcc.range import execute_range
 from zetcd.core.mvcc.record import event_of
 from zetcd.core.mvcc.revision import pack_key, unpack_key
 from zetcd.core.mvcc.view import View
-from zetcd.errors import CorruptArchive, NotArchived
+from zetcd.errors import CorruptArchive, DeadlineExceeded, NotArchived
 from zetcd.messages.kv import Event, EventType, KeyValue, RangeRequest, RangeResponse
 from zetcd.offline.scratch import scratch_directory
 
-#: The number of keys to read per batch.
+#: The maximum number of keys to read per batch.
 _PAGE_KEYS: Final = 256
+#: The size to aim for in a batch, so that it crosses a slow link within the client's timeout.
+_PAGE_BYTES: Final = 1024 * 1024
 
 
 class KeyRange(NamedTuple):
@@ -96,14 +98,26 @@ def store_at(
 def paginate(
     read: Callable[[RangeRequest], RangeResponse], wanted: KeyRange, revision: Revision
 ) -> Iterator[KeyValue]:
-    """Yield a range's keys at one revision. They are read in batches, because they may not all fit in memory."""
-    key = wanted.key
+    """Yield a range's keys at one revision. They are read in batches, because they may not all fit in memory.
+
+    A request can limit only the number of keys, so each batch is sized by the one before it.
+    """
+    key, limit = wanted.key, 1
     while True:
-        page = read(RangeRequest(key, wanted.end, limit=_PAGE_KEYS, revision=revision))
+        try:
+            page = read(RangeRequest(key, wanted.end, limit=limit, revision=revision))
+        except DeadlineExceeded:
+            if limit == 1:
+                raise
+            # Large values may have followed small ones.
+            limit = 1
+            continue
         yield from page.kvs
         if not page.more:
             return
         key = page.kvs[-1].key + b"\0"
+        size = sum(len(each.key) + len(each.value) for each in page.kvs)
+        limit = min(_PAGE_KEYS, 2 * limit, max(1, limit * _PAGE_BYTES // size))
 
 
 def changes(  # noqa: PLR0913 - independent of each other

@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import os
 from contextlib import closing
 from io import BytesIO
 
@@ -10,19 +11,19 @@ import pytest
 from tests.unit.backup.archives import archive, archive_of, ignored
 from tests.unit.backup.history import History
 from zetcd.backup.exact_plan import PREFIXES_MAX, WRITES, ExactPlan, Step
-from zetcd.backup.inspect import KeyRange
+from zetcd.backup.inspect import KeyRange, paginate
 from zetcd.backup.way_back import await_way_back
 from zetcd.common.differences import Difference
-from zetcd.errors import FutureRev, NoSpace, NotArchived
+from zetcd.errors import DeadlineExceeded, FutureRev, NoSpace, NotArchived
 from zetcd.messages.cluster import StatusResponse
-from zetcd.messages.kv import KeyValue, PutRequest, ResponseHeader
+from zetcd.messages.kv import KeyValue, PutRequest, RangeResponse, ResponseHeader
 
 ALL = KeyRange(b"\0", b"\0")
 CREATE, CHANGE, DELETE = WRITES
 
 
 def plan_of(wanted, present, keys=ALL):
-    plan = ExactPlan(keys, 9, BytesIO())
+    plan = ExactPlan(keys, 5, 9, BytesIO())
     old, now = (
         [KeyValue(key, mod_revision=revision, value=store[key]) for key in sorted(store)]
         for store, revision in ((wanted, 2), (present, 8))
@@ -72,10 +73,71 @@ def test_programs_are_recognized_even_by_keys_that_do_not_differ(key, programs):
 
 def test_a_result_beyond_the_quota_is_refused_although_the_values_shrink():
     plan = plan_of({b"k": bytes(5000)}, {b"k": bytes(9000)})
-    plan.check_quota(status_of(10_000, 16_000))
+    plan.check_quota(status_of(10_000, 17_000))
     plan.check_quota(status_of(10_000, 0))
     with pytest.raises(NoSpace, match="10000 of 15000"):
         plan.check_quota(status_of(10_000, 15_000))
+
+
+@pytest.mark.parametrize("key_bytes", [8, 200])
+@pytest.mark.parametrize("value_bytes", [0, 700, 1000, 1400, 2100, 3000, 4100, 7100])
+def test_the_quota_check_expects_at_least_what_the_store_grows_by(tmp_path, key_bytes, value_bytes):
+    keys = {os.urandom(key_bytes): os.urandom(value_bytes) for _ in range(300)}
+    with closing(History(tmp_path)) as history:
+        with history.backend.write() as transaction:
+            transaction.convert(has_checksums=True)
+        history.execute(PutRequest(b"first", b""))
+        before = history.backend.size().used_bytes
+        history.execute(*(PutRequest(key, keys[key]) for key in sorted(keys)))
+        after = history.backend.size().used_bytes
+    with pytest.raises(NoSpace):
+        plan_of(keys, {}).check_quota(status_of(before, after))
+
+
+@pytest.mark.parametrize(
+    ("old", "now", "is_foreign"),
+    [
+        ((2, 4, b"a"), (2, 4, b"a"), False),
+        ((2, 4, b"a"), (2, 6, b"b"), False),
+        ((2, 4, b"a"), (6, 6, b"b"), False),
+        ((2, 4, b"a"), None, False),
+        (None, (6, 7, b"b"), False),
+        (None, (5, 7, b"b"), True),
+        ((2, 4, b"a"), (3, 7, b"a"), True),
+        ((2, 4, b"a"), (2, 5, b"a"), True),
+        ((2, 4, b"a"), (2, 4, b"b"), True),
+    ],
+)
+def test_the_revisions_of_a_key_can_prove_that_the_point_is_foreign(old, now, is_foreign):
+    plan = ExactPlan(ALL, 5, 9, BytesIO())
+    streams = ([KeyValue(b"k", e[0], e[1], value=e[2])] if e else [] for e in (old, now))
+    plan.compare(*streams, ignored)
+    assert plan.is_foreign == is_foreign
+
+
+def test_a_point_that_the_cluster_has_not_reached_is_foreign():
+    assert [ExactPlan(ALL, each, 9, BytesIO()).is_foreign for each in (9, 10)] == [False, True]
+
+
+@pytest.mark.parametrize(("small", "timeouts_max"), [(0, 0), (600, 2)])
+def test_large_values_are_read_over_a_slow_link(small, timeouts_max):
+    values = [b""] * small + [bytes(200_000)] * 300
+    stored, timeouts = [KeyValue(b"%04d" % n, value=each) for n, each in enumerate(values)], []
+
+    def read(request):
+        rest = [each for each in stored if each.key >= request.key]
+        kvs = tuple(rest[: request.limit])
+        if sum(len(each.value) for each in kvs) > bytes_max:
+            timeouts.append(request)
+            raise DeadlineExceeded
+        return RangeResponse(ResponseHeader(9, 1), kvs=kvs, more=len(kvs) < len(rest))
+
+    bytes_max = 5_000_000
+    assert list(paginate(read, ALL, 9)) == stored
+    assert len(timeouts) <= timeouts_max
+    bytes_max = 0
+    with pytest.raises(DeadlineExceeded):
+        list(paginate(read, ALL, 9))
 
 
 def test_a_full_store_accepts_only_a_plan_of_deletions():

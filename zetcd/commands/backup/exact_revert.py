@@ -85,12 +85,12 @@ class ExactRevert:
     def from_archive(self, source: ArchiveSource) -> None:
         """Revert to a point in an archive."""
         archive = source.archive_of(self.client)
-        is_foreign = archive.cluster_id != self.client.cluster_id
-        self._check_target(
-            f"the folder {exact_name(archive)} belongs to another cluster" if is_foreign else ""
-        )
         own = self._own_folder(source) if source.cluster else archive
+        # Clusters with the same peer URLs and token have the same id, but not the same folder.
         is_own = own.name == archive.name
+        self._check_target(
+            "" if is_own else f"the folder {exact_name(archive)} is not the running cluster's"
+        )
         target, point = point_in(archive, self.points)
         is_recent = (target.revision or 0) > newest_known(archive, point.route).revision
         if is_own and (point.note or is_recent):
@@ -151,6 +151,10 @@ class ExactRevert:
         ):
             with show_status("comparing the keys") as progress:
                 plan = plan_revert(self.client, past, self.keys, file, progress)
+            if plan.is_foreign:
+                self._check_target(
+                    f"the cluster's keys cannot have come from revision {past.revision} of the source"
+                )
             yield plan
 
     def _preview(self, plan: ExactPlan, past: PastStore) -> bool:
@@ -174,7 +178,7 @@ class ExactRevert:
         return self.writes
 
     def _write(self, plan: ExactPlan, past: PastStore, undo: str) -> None:
-        click.echo(f"To undo this revert, run:\n  {undo}")
+        click.echo(f"To undo this revert, and any later write to its range, run:\n  {undo}")
         done = left = 0
         try:
             with show_status("writing the keys") as progress:
