@@ -27,6 +27,7 @@ EXEMPT = {
     "meets the error at its next step": (
         *("backup/stores/age_keys", "commands/zetcdctl/etcd_defaults"),
         *("commands/zetcdctl/quick_grpc", "runtime/files/given_directories"),
+        "commands/backup/sources:snapshot_of",
     ),
     "at worst leaves a leftover, or wastes work": (
         *("backup/base_schedule", "backup/stores/directory:remove_leftovers"),

@@ -17,6 +17,7 @@ from zetcd.backup.repository import StoredArchive
 from zetcd.client import Client
 from zetcd.common.go_text import os_error_text
 from zetcd.common.partial_file import PartialFile
+from zetcd.common.presence import lexists
 from zetcd.common.scalars import Index, Revision
 from zetcd.core.archive.named_points import NamedPoint
 from zetcd.errors import Compacted, FutureRev, NotArchived, SnapshotUnavailable
@@ -79,8 +80,10 @@ def save_way_back(
     """
     # An earlier file may be the only way back from another revert.
     names = (source.with_name(f"{source.stem}.undo-{number}.db") for number in count(1))
-    path = next(each for each in names if not os.path.lexists(each))
+    path = next(names)
     try:
+        while lexists(path):
+            path = next(names)
         with closing(PartialFile(path)) as partial:
             with os.fdopen(partial.descriptor, "wb", closefd=False) as file:
 
