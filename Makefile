@@ -128,14 +128,14 @@ test-rest: $(DEV) $(VENV)/.docs-stamp ## run what CI runs after `make test`
 	$(SUITE) NAME=test-compiled --old-file $(WHEEL) PYTEST="-k '(test_pipes or test_compiled) and not slow'"
 	$(SUITE) NAME=test-extended --old-file $(WHEEL)
 
-test-all: ## run everything that CI runs, in 30 to 60 minutes
+test-all: ## run everything that CI runs, in about 35 minutes
 	@$(MAKE) --no-print-directory test
 	$(MAKE) --no-print-directory test-rest
 
 test-long: $(DEV) ## run the long suites, which take several hours, and list the commands that replay failures (SUITES="sim damage" DATE=today for new seeds)
 	@exec $(BIN)/python -m tools.suites.long --date "$(DATE)" $(SUITES)
 
-gate: $(DEV) $(if $(SHOW),,$(WHEEL)) ## check a release: a comparison with the previous one and a part of every long suite, as root; takes about four hours, and resumes if run again (PARTS="sim damage" ACCEPT=commit SHOW=1)
+gate: $(DEV) $(if $(SHOW),,$(WHEEL)) ## check a release: a comparison with the previous one and a part of every long suite, as root; takes about three hours, and resumes if run again (PARTS="sim damage" ACCEPT=commit SHOW=1)
 	@exec $(BIN)/python -m tools.suites.gate $(addprefix --accept ,$(ACCEPT)) $(if $(SHOW),--show) $(PARTS)
 
 # tools/suites/commands.py finds the suite's options in the environment.
