@@ -6,7 +6,6 @@ import pytest
 
 from tests.kubernetes.operator.steps import BACKUP, archive_claim, restored, value
 from tests.kubernetes.rig.waiting import until
-from zetcd import __version__
 
 pytestmark = pytest.mark.kubernetes
 
@@ -43,15 +42,12 @@ def test_a_restore_to_a_mark_and_two_losses_of_all_volumes(main, namespace, rest
 
     # This time, the record and the kept volumes are lost too, and the archive has three folders.
     write("third")
-    last, own = main.status["clusterId"], "zetcd.dev/cluster=main"
+    own = "zetcd.dev/cluster=main"
     main.witness.deleted_claims.update(e["metadata"]["name"] for e in namespace.list("pvc", own))
     with main.witness.pods_may_stop():
         main.kubectl("delete", "zetcd", "main")
         until(lambda: not main.pods(), "the pods to end")
         main.kubectl("delete", "pvc", f"--selector={own}")
     main.create(**spec, restore={"id": "disaster"})
-    if version != __version__:
-        advice = main.await_state("Stuck", "No folder is the default")["next"]
-        main.type(advice[advice.index(f"To restore {last:0>16}") :])
     main.await_ready()
     assert_restored("third")
